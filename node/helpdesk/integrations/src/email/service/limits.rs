@@ -25,25 +25,15 @@ use crate::email::incoming::IncomingEmail;
 
 /// Remembers what a limit has counted, because a sender repeats a request or an email for as long
 /// as the cluster cannot write.
-pub(super) struct Charges<K>(RateLimiter<K>);
+struct Charges<K>(RateLimiter<K>);
 
 impl<K: Hash + Eq> Charges<K> {
-    /// Remembers a request no longer than the cluster keeps its answer, so a repeat that acts again
-    /// pays again.
-    pub(super) fn for_requests() -> Self {
-        Self::new(REQUEST_KEPT_MS.to_std())
-    }
-
     fn new(kept: Duration) -> Self {
         Self(RateLimiter::new(1, kept))
     }
 
     /// Calls `charge`, unless an earlier attempt with this key has paid.
-    pub(super) fn charge_once<E>(
-        &self,
-        key: K,
-        charge: impl FnOnce() -> Result<(), E>,
-    ) -> Result<(), E> {
+    fn charge_once<E>(&self, key: K, charge: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         if self.0.check_token(&key).is_ok() {
             charge()?;
             // A simultaneous attempt may have taken the token.
@@ -53,35 +43,47 @@ impl<K: Hash + Eq> Charges<K> {
     }
 }
 
-/// A token bucket per source.
-struct SourceLimit {
+/// A token bucket per source. `R` identifies a request across its attempts.
+pub(super) struct SourceLimit<R = RequestName> {
     buckets: RateLimiter<String>,
-    requests: Charges<(String, RequestName)>,
-    /// Completes "too many emails".
-    scope: &'static str,
+    requests: Charges<(String, R)>,
+    /// Names the limit in its error.
+    pub(super) name: &'static str,
 }
 
-impl SourceLimit {
-    fn new(scope: &'static str, burst: u32, refill_minutes: u64) -> Self {
+impl<R: Hash + Eq> SourceLimit<R> {
+    pub(super) fn new(name: &'static str, burst: u32, refill_minutes: u64) -> Self {
         Self {
             buckets: RateLimiter::new(burst, Duration::from_mins(refill_minutes)),
-            requests: Charges::for_requests(),
-            scope,
+            // A request is remembered no longer than the cluster keeps its answer, so a repeat
+            // that acts again pays again.
+            requests: Charges::new(REQUEST_KEPT_MS.to_std()),
+            name,
         }
     }
 
-    /// Takes one token for all attempts of a request.
+    /// Takes `count` tokens for all attempts of a request, or returns the time until it can.
+    pub(super) fn charge(&self, source: String, request: R, count: u32) -> Result<(), Duration> {
+        let key = (source.clone(), request);
+        let charge = || self.buckets.take_tokens(source, count);
+        self.requests.charge_once(key, charge)
+    }
+}
+
+impl SourceLimit {
     fn admit_request(&self, source: String, request: &RequestName) -> Result<(), Status> {
-        let key = (source.clone(), request.clone());
-        self.requests.charge_once(key, || self.admit(source))
+        let charged = self.charge(source, request.clone(), 1);
+        charged.map_err(|_| self.reject())
     }
 
     fn admit(&self, source: String) -> Result<(), Status> {
-        self.buckets.take_token(source).map_err(|_| {
-            metrics::observe_rejection("call", "rate_limit");
-            let problem = format!("too many emails {}; try again later", self.scope);
-            status_with_reason(StatusReason::Limit, problem)
-        })
+        self.buckets.take_token(source).map_err(|_| self.reject())
+    }
+
+    fn reject(&self) -> Status {
+        metrics::observe_rejection("call", "rate_limit");
+        let problem = format!("too many emails {}; try again later", self.name);
+        status_with_reason(StatusReason::Limit, problem)
     }
 }
 

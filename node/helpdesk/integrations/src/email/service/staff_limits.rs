@@ -4,7 +4,6 @@
 
 use std::hash::Hash;
 use std::sync::Arc;
-use std::time::Duration;
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_core::ids::ChatId;
@@ -12,65 +11,30 @@ use meridian_core::model::access::Digest;
 use meridian_core::model::outbox::ANSWER_ADDRESSES_MAX;
 use meridian_core::state::Chat;
 use meridian_engine::convert::command::RequestKey;
-use meridian_rpc::rate_limit::RateLimiter;
 use meridian_rpc::status::quota_used_up;
 use meridian_telemetry::metrics;
 use tonic::Status;
 
 use super::EmailHandler;
-use super::limits::Charges;
+use super::limits::SourceLimit;
 
 /// The limits of each staff member.
 pub(super) struct StaffLimits {
     /// Addresses that they type: a contact's new one, or that of a transcript.
-    addresses: StaffLimit<Digest>,
+    addresses: SourceLimit<Digest>,
     /// Addresses that get their first copy in a chat. Messages have no request id, so the chat and
     /// the addresses identify their attempts.
-    copies: StaffLimit<(ChatId, Vec<String>)>,
-    follow_ups: StaffLimit<Digest>,
+    copies: SourceLimit<(ChatId, Vec<String>)>,
+    follow_ups: SourceLimit<Digest>,
 }
 
 impl StaffLimits {
     pub(super) fn new() -> Self {
         Self {
-            addresses: StaffLimit::new("new addresses", 10, 10),
-            copies: StaffLimit::new("copies", 30, 2),
-            follow_ups: StaffLimit::new("follow-ups", 30, 2),
+            addresses: SourceLimit::new("new addresses", 10, 10),
+            copies: SourceLimit::new("copies", 30, 2),
+            follow_ups: SourceLimit::new("follow-ups", 30, 2),
         }
-    }
-}
-
-/// A token bucket per staff member. `R` identifies a request across its attempts.
-struct StaffLimit<R> {
-    buckets: RateLimiter<String>,
-    requests: Charges<(String, R)>,
-    /// Completes "too many".
-    what: &'static str,
-}
-
-impl<R: Hash + Eq> StaffLimit<R> {
-    fn new(what: &'static str, burst: u32, refill_minutes: u64) -> Self {
-        Self {
-            buckets: RateLimiter::new(burst, Duration::from_mins(refill_minutes)),
-            requests: Charges::for_requests(),
-            what,
-        }
-    }
-
-    /// Takes `count` tokens for all attempts of a request.
-    fn admit(&self, staff: String, request: R, count: u32) -> Result<(), Status> {
-        let key = (staff.clone(), request);
-        let charge = || self.buckets.take_tokens(staff, count);
-
-        self.requests.charge_once(key, charge).map_err(|delay| {
-            metrics::observe_rejection("call", "rate_limit");
-            let minutes = delay.as_secs() / 60 + 1;
-            let problem = format!(
-                "too many {} from you; try again in {minutes} min",
-                self.what
-            );
-            quota_used_up("staff_emails", &problem)
-        })
     }
 }
 
@@ -132,7 +96,7 @@ impl EmailHandler {
 
     fn admit_staff<R: Hash + Eq>(
         &self,
-        limit: &StaffLimit<R>,
+        limit: &SourceLimit<R>,
         caller: &ChatCaller,
         request: R,
         count: u32,
@@ -144,7 +108,15 @@ impl EmailHandler {
             return Ok(());
         }
 
-        limit.admit(name, request, count)
+        limit.charge(name, request, count).map_err(|delay| {
+            metrics::observe_rejection("call", "rate_limit");
+            let minutes = delay.as_secs() / 60 + 1;
+            let problem = format!(
+                "too many {} from you; try again in {minutes} min",
+                limit.name
+            );
+            quota_used_up("staff_emails", &problem)
+        })
     }
 }
 
@@ -159,8 +131,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_attempts_of_a_request_count_once_for_each_staff_member() {
-        let limit = StaffLimit::new("copies", 10, 60);
-        let admit = |staff: &str, request: u32| limit.admit(staff.to_owned(), request, 2).is_ok();
+        let limit = SourceLimit::new("copies", 10, 60);
+        let admit = |staff: &str, request: u32| limit.charge(staff.to_owned(), request, 2).is_ok();
 
         assert!((0..100).all(|_| admit("anna", 0)));
         assert_eq!((1..100).filter(|n| admit("anna", *n)).count(), 4);
