@@ -118,12 +118,23 @@ def run_program(*command, given=None, limit_s=PATIENCE_S, **options):
     return done.stdout.strip()
 
 
+# A port stays free until its program starts, so the kernel may offer it again meanwhile.
+GIVEN_PORTS = set()
+
+
 def find_free_ports(*names):
-    servers = {name: socket.create_server(("127.0.0.1", 0)) for name in names}
-    ports = {name: server.getsockname()[1] for name, server in servers.items()}
-    for server in servers.values():
-        server.close()
-    return ports
+    """Returns a port for each name. This process never gets the same port twice."""
+    return {name: find_free_port() for name in names}
+
+
+def find_free_port():
+    for _ in range(100):
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            port = server.getsockname()[1]
+        if port not in GIVEN_PORTS:
+            GIVEN_PORTS.add(port)
+            return port
+    raise Failure("no port is free")
 
 
 def is_listening(address):
