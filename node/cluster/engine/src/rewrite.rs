@@ -21,7 +21,8 @@ const ATTEMPTS_MAX: usize = 16;
 
 /// Applies `edit` to the stored record of a chat. Does nothing if the chat is erased or expired.
 ///
-/// Returns false if the chat is still in the state, where only commands change it.
+/// Returns false if the chat is still in the state, where only commands change it. So does an edit
+/// of a ticket's revision, if another chat of that ticket is there.
 ///
 /// # Errors
 /// The history is unreadable, or the write fails.
@@ -45,12 +46,20 @@ pub async fn rewrite_closed_chat(
             return Ok(true);
         }
 
+        let is_restated = changed.find_revision() != stored.find_revision();
+        let ticket = stored.visit.reference.filter(|_| is_restated);
+        let checked = driver.state().check_ticket_in_history(ticket.as_deref());
+        if checked.is_err() {
+            return Ok(false);
+        }
+
         let chat = id.clone();
         let queue = changed.queue.clone();
         let build = |record| Command::RewriteClosedChat {
             chat,
             queue,
             record,
+            ticket,
         };
         if replace_record(driver, WriteOrigin::default(), changed, build).await? {
             return Ok(true);
@@ -217,6 +226,11 @@ async fn replace_record(
 
 #[cfg(test)]
 mod tests {
+    use meridian_core::command::ConfigChange;
+    use meridian_core::model::ticket::Ticket;
+    use meridian_core::model::{ChatOutcome, Phase, Queue};
+    use meridian_time::Millis;
+
     use super::*;
     use crate::test_util::{TestNode, put_queue, start_chat};
 
@@ -225,6 +239,7 @@ mod tests {
             chat: changed.id.clone(),
             queue: changed.queue.clone(),
             record,
+            ticket: None,
         };
         replace_record(driver, WriteOrigin::default(), changed.clone(), build).await
     }
@@ -245,5 +260,55 @@ mod tests {
         chat.topic = "another edit".into();
         assert!(!replace(&driver, &chat).await.unwrap());
         node.stop().await;
+    }
+
+    #[tokio::test]
+    async fn an_earlier_chat_of_a_reopened_ticket_takes_any_edit_but_a_revision() {
+        let node = TestNode::start().await;
+        let driver = node.context.driver.clone();
+        let queue = ConfigChange::PutQueue(Queue {
+            id: "q".into(),
+            max_wait_ms: Millis::DAY,
+            external: true,
+            ..Queue::default()
+        });
+        let Command::StartChat(mut new) = start_chat("reopened") else {
+            unreachable!("a start");
+        };
+        new.visit.reference = Some(":t1".into());
+        new.visit.ticket = Some(build_ticket(2));
+        for command in [Command::Configure(vec![queue]), Command::PutTicket(new)] {
+            driver.write_as_node(command).await.unwrap();
+        }
+
+        let mut earlier = Chat::clone(&driver.state().chats()[&ChatId::from("reopened")]);
+        (earlier.id, earlier.index) = ("earlier".into(), 1);
+        earlier.phase = Phase::Closed(ChatOutcome::Dismissed);
+        earlier.closed = Some(driver.now());
+        earlier.visit.ticket = Some(build_ticket(1));
+        assert!(replace(&driver, &earlier).await.unwrap());
+
+        let restate = |chat: &mut Chat| chat.visit.ticket = Some(build_ticket(3));
+        let is_restated = rewrite_closed_chat(&driver, &earlier.id, restate).await;
+        assert!(!is_restated.unwrap());
+
+        let rename = |chat: &mut Chat| chat.topic = "another edit".into();
+        let is_renamed = rewrite_closed_chat(&driver, &earlier.id, rename).await;
+        assert!(is_renamed.unwrap());
+
+        let stored = driver.history().read_closed_chat(&earlier.id).await;
+        let stored = stored.unwrap().expect("a record");
+        assert_eq!(
+            (stored.find_revision(), &*stored.topic),
+            (1, "another edit")
+        );
+        node.stop().await;
+    }
+
+    fn build_ticket(revision: u64) -> Box<Ticket> {
+        Box::new(Ticket {
+            revision,
+            ..Ticket::default()
+        })
     }
 }

@@ -106,7 +106,7 @@ impl PutCall<'_> {
         };
         ignored.extend(unmet);
 
-        // An earlier statement may have reopened the ticket before this one reached its record.
+        // The record may have been erased meanwhile, or `StartChat` may have taken its reference.
         let current = self.find_stored().await?;
         let revision = current.as_ref().map_or(0, |chat| chat.find_revision());
         Ok((revision >= self.request.revision)

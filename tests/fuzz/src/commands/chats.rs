@@ -119,6 +119,7 @@ pub(super) const ROWS: &[Row] = &[
         chat: gen_chat_id(source),
         queue: source.choose_valid(&QUEUES).into(),
         record: gen_text(source).into_bytes(),
+        ticket: non_empty(source.choose(&["", ":t1"])),
     }),
 ];
 

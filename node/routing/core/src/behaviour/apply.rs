@@ -427,7 +427,11 @@ impl State {
                 chat,
                 queue,
                 record,
-            } => self.rewrite_closed_chat(chat, queue, record),
+                ticket,
+            } => {
+                self.check_ticket_in_history(ticket.as_deref())?;
+                self.rewrite_closed_chat(chat, queue, record)
+            }
             Command::Tick => Ok(Answer::Done),
             // `advance_to` has recorded it, before any deadline fired.
             Command::EndOutage => Ok(Answer::Done),

@@ -629,6 +629,9 @@ pub enum Command {
         queue: QueueId,
         /// The encoded record. The proposer reads and changes it, because the core has no rows.
         record: Vec<u8>,
+        /// The reference of the ticket whose revision the record changes. The command is rejected
+        /// if that ticket is in the state, where later statements would not see the revision.
+        ticket: Option<String>,
     },
     /// The cluster did not work until `at`, so the timeouts of agents and visitors restart then.
     /// The leader puts it before other commands. A repeat only moves the end of the outage.

@@ -42,7 +42,7 @@ pub enum Conflict {
     NotInWrapUp { chat: ChatId, agent: AgentId },
     #[error("chat '{chat}' is not an open chat of this browser")]
     NotBrowsersChat { chat: ChatId },
-    /// A rewrite names a chat that has not left the state.
+    /// A rewrite names a chat, or a ticket, that has not left the state.
     #[error("chat '{chat}' is not in the history alone; change it directly")]
     ChatInState { chat: ChatId },
     #[error("chat '{chat}' is closed already")]

@@ -347,6 +347,7 @@ impl Play {
                 chat: args.word(1).into(),
                 queue: args.word(2).into(),
                 record: vec![1],
+                ticket: args.text("ticket").map(|given: String| format!(":{given}")),
             },
             "contact" => return self.format_contact(args.word(1)),
             "evidence" => return self.format_evidence(args.word(1)),

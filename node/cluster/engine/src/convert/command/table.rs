@@ -48,7 +48,7 @@ macro_rules! match_command {
             EraseChats(EraseChats) { chats, visitors }
             UnblockVisitor(ChatRef) { chat }
             RevokeBrowser(RevokeBrowser) { browser }
-            RewriteClosedChat(RewriteClosedChat) { chat, queue, record }
+            RewriteClosedChat(RewriteClosedChat) { chat, queue, record, ticket }
             PinLeader(PinLeader) { region }
             RemoveApiKey(RemoveApiKey) { id }
             RevokeCertificates(RevokeCertificates) { name, before }

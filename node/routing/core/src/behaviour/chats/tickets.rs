@@ -79,6 +79,23 @@ impl State {
         }
     }
 
+    /// Checks that a ticket is only in the history, so that its record there may take a new
+    /// revision. `None` stands for a record whose revision stays.
+    ///
+    /// # Errors
+    /// A chat of the ticket is in the state, and must take the statement.
+    pub fn check_ticket_in_history(&self, reference: Option<&str>) -> Result<(), Reject> {
+        let mut chats = reference
+            .into_iter()
+            .flat_map(|r| self.chats_of_reference(r));
+        match chats.find(|chat| chat.is_ticket()) {
+            Some(chat) => Err(Reject::Conflict(Conflict::ChatInState {
+                chat: chat.id.clone(),
+            })),
+            None => Ok(()),
+        }
+    }
+
     /// Checks the queue of a statement that closes a ticket, if it names one.
     ///
     /// # Errors
