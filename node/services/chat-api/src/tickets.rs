@@ -209,6 +209,12 @@ impl PutCall<'_> {
             if rewrite_closed_chat(self.driver, &closed.id, restate).await? {
                 return Ok((!is_overtaken.into_inner()).then(Vec::new));
             }
+
+            // Another call may have reopened the ticket, in a queue that this key does not cover.
+            let newest = self.find_stored().await?;
+            if newest.is_none_or(|chat| chat.id != closed.id) {
+                return Ok(None);
+            }
         }
 
         let actor = Actor::new("helpdesk", &self.principal.namespace);

@@ -64,11 +64,15 @@ impl State {
         {
             return Ok(self.build_ticket_answer(&known.id, vec![stale]));
         }
-        if known.is_none() {
+        if !known.as_ref().is_some_and(|known| known.is_ticket()) {
             self.check_contact_view(None, new.visit.view_index)?;
         }
 
         match known {
+            // The chat has left the state meanwhile, so its record must take the statement.
+            None if stated.status == TicketStatus::Closed && new.visit.previous_chat.is_some() => {
+                Err(Reject::Conflict(Conflict::ContactChanged))
+            }
             Some(known) if !known.has_ended() => self.change_ticket(&known, new, &stated),
             Some(known) if known.is_closed() && stated.status == TicketStatus::Closed => {
                 self.check_closing_queue(new)?;
