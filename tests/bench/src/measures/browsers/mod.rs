@@ -20,9 +20,6 @@ use crate::report::{GoalResult, Section, Table, figure};
 const GOAL_DELIVERY_MS: f64 = 200.0;
 /// Maximum cores of all nodes for 1,000 conversations, at the smallest load.
 const GOAL_CORES: f64 = 0.3;
-/// Maximum events a second and requests a minute of an idle desk.
-const GOAL_IDLE_EVENTS: f64 = 1.0;
-const GOAL_IDLE_REQUESTS: f64 = 0.0;
 
 /// Sizes of the benchmark.
 #[derive(Clone, Debug, Args)]
@@ -156,11 +153,24 @@ fn tabulate_rounds(rounds: &[Round]) -> Vec<Table> {
     tables.into_iter().chain([tabulate_rest(rounds)]).collect()
 }
 
-/// Shows the memory of a connection. It has no goal, because the HTTP/2 library decides most of it.
+/// Shows the cost of pages at rest. It has no goals: the HTTP/2 library decides most of a
+/// connection's memory, and `desk-idle.test.js` checks what an idle desk may send and receive.
 fn tabulate_rest(rounds: &[Round]) -> Table {
-    let mut table = Table::new("At rest", &["round", "resident KiB per connection"]);
-    for (number, round) in (1_u32..).zip(rounds) {
-        table.row([number.to_string(), figure(round.rest.kib_per_connection)]);
+    let columns = [
+        "round",
+        "resident KiB per connection",
+        "a desk's events a second",
+        "its requests a minute",
+    ];
+    let mut table = Table::new("At rest", &columns);
+
+    for (number, Round { rest, .. }) in (1_u32..).zip(rounds) {
+        table.row([
+            number.to_string(),
+            figure(rest.kib_per_connection),
+            figure(rest.desk_events_per_second),
+            figure(rest.desk_requests_per_minute),
+        ]);
     }
     table
 }
@@ -193,18 +203,6 @@ fn check_goals(rounds: &[Round], conversations: u64) -> Vec<GoalResult> {
             "",
             GOAL_CORES,
             |r| r.runs[0].steady.nodes * 1_000.0 / r.runs[0].count_open(),
-        ),
-        at_most(
-            "an idle desk's events a second",
-            "",
-            GOAL_IDLE_EVENTS,
-            |r| r.rest.desk_events_per_second,
-        ),
-        at_most(
-            "an idle desk's requests a minute",
-            "",
-            GOAL_IDLE_REQUESTS,
-            |r| r.rest.desk_requests_per_minute,
         ),
         at_most(
             "slowest return after a node's death, at the highest load that holds",
