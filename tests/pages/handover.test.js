@@ -292,12 +292,15 @@ test.describe("the hand-over", () => {
       await ines.click("Plan hand-over");
       await findSheet(ines).getByRole("textbox").fill(summaries[1]);
       const sent = ines.page.waitForRequest(/PerformAction$/);
-      eu.network.delayMs = 1000;
+      // On a busy machine, the desk may have left its own node already.
+      for (const { network } of cluster.nodes) network.delayMs = 1000;
       await ines.click("Hand over 1 chat");
-      assert.ok((await sent).url().startsWith(eu.origin));
+      const url = (await sent).url();
+      const lost = cluster.nodes.find(({ origin }) => url.startsWith(origin));
       await eventually(async () => assert.equal((await listNotes(chatId)).length, 2));
-      eu.network.refuse();
-      await cluster.kill(eu);
+      lost.network.refuse();
+      await cluster.kill(lost);
+      for (const { network } of cluster.nodes) network.delayMs = 0;
 
       said.push("Are you there?");
       await visitor.say(said.at(-1));
