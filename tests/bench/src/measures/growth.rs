@@ -73,18 +73,14 @@ pub async fn measure_growth(bench: &BenchContext) -> anyhow::Result<Section> {
             .map(figure),
         );
     }
-    let compare = |what: &str, large: &[f64], small: &[f64]| {
-        let ratios: Vec<f64> = large.iter().map(|time| time / median(small)).collect();
-        let label = format!(
-            "{what} with {} closed chats, against {BASELINE_CHATS}",
-            many.chats
-        );
-        GoalResult::ratio_at_most(&label, &ratios, RATIO_GOAL)
-    };
-    let reaches = vec![
-        compare("start", &many.starts, &few.starts),
-        compare("snapshot", &many.snapshots, &few.snapshots),
-    ];
+    // A snapshot has no goal, because it lists each archive file and must grow with them.
+    let baseline = median(&few.starts);
+    let ratios = Vec::from_iter(many.starts.iter().map(|time| time / baseline));
+    let label = format!(
+        "start with {} closed chats, against {BASELINE_CHATS}",
+        many.chats
+    );
+    let reaches = vec![GoalResult::ratio_at_most(&label, &ratios, RATIO_GOAL)];
     few.cluster.stop().await;
     many.cluster.stop().await;
     Ok(Section {
