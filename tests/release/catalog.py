@@ -156,6 +156,18 @@ def list_gates(size):
             figures=r"^(visitors hold|strangers sent).*",
         ),
         ReleaseTest(
+            "long-pages",
+            "the pages serve a team through whole days, and fit every screen",
+            "npm test -- tests/pages/long/" + size("", "office-day"),
+            (
+                need_tools("system headless_shell fonts"),
+                DEV_PROGRAMS,
+                use_browser("long"),
+                use_files("deploy/examples/team.yaml"),
+            ),
+            figures=BROWSER_SUMMARY,
+        ),
+        ReleaseTest(
             "upgrade",
             "a chat goes on during upgrades to other rules, and back",
             f"ROUNDS={size(5, 1)} npm run test:upgrade",

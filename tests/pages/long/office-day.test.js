@@ -2,16 +2,16 @@
 // notes. Each chat is noted under the row and the column in which its supervisor should find it.
 // The report of the hand-overs is then compared with the team's ledger.
 import assert from "node:assert/strict";
-import { inspect, savePictures } from "./harness/browser.js";
-import { findLayoutFaults } from "./harness/layout.js";
+import { inspect, savePictures } from "../harness/browser.js";
+import { findLayoutFaults } from "../harness/layout.js";
 import {
   checkClosedHours,
   checkHandoverCommand,
   checkHandoverTab,
-} from "./harness/office-report.js";
-import { expect, test } from "./harness/test.js";
-import { OFFICES, ThreeOffices } from "./harness/three-offices.js";
-import { eventually } from "./harness/wait.js";
+} from "../harness/office-report.js";
+import { expect, test } from "../harness/test.js";
+import { OFFICES, ThreeOffices } from "../harness/three-offices.js";
+import { eventually } from "../harness/wait.js";
 
 const LAPTOP = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };

@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { inspect, openPage, savePictures } from "./harness/browser.js";
-import { MovableClock, findLocalTime, findNextFriday } from "./harness/clock.js";
-import { MailServer } from "./harness/mail.js";
-import { Office } from "./harness/office.js";
-import { Visitor } from "./harness/shop.js";
-import { expect, test } from "./harness/test.js";
-import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
-import { eventually } from "./harness/wait.js";
+import { inspect, openPage, savePictures } from "../harness/browser.js";
+import { MovableClock, findLocalTime, findNextFriday } from "../harness/clock.js";
+import { MailServer } from "../harness/mail.js";
+import { Office } from "../harness/office.js";
+import { Visitor } from "../harness/shop.js";
+import { expect, test } from "../harness/test.js";
+import { SIGNING_WIDGET, signVisitor } from "../harness/tokens.js";
+import { eventually } from "../harness/wait.js";
 
-const TEAM = new URL("../../deploy/examples/team.yaml", import.meta.url);
+const TEAM = new URL("../../../deploy/examples/team.yaml", import.meta.url);
 const HOST = "www.shop.test";
 const DAYS = ["Fri", "Sat", "Sun", "Mon", "Tue", "Wed", "Thu"];
 const [LISBON, DENVER, TOKYO] = ["Europe/Lisbon", "America/Denver", "Asia/Tokyo"];

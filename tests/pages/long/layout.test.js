@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { PICTURES, listViolations, openPage } from "./harness/browser.js";
-import { findLayoutFaults } from "./harness/layout.js";
-import { Desk, LATE_CALLS } from "./harness/office.js";
-import { Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
-import { Trial } from "./harness/trial.js";
-import { eventually } from "./harness/wait.js";
+import { PICTURES, listViolations, openPage } from "../harness/browser.js";
+import { findLayoutFaults } from "../harness/layout.js";
+import { Desk, LATE_CALLS } from "../harness/office.js";
+import { Visitor } from "../harness/shop.js";
+import { test } from "../harness/test.js";
+import { Trial } from "../harness/trial.js";
+import { eventually } from "../harness/wait.js";
 
 const SCREENS = [
   { width: 390, height: 844 },
