@@ -15,8 +15,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::fault::{ChaosFault, RecoveryStart};
 use crate::report::Spread;
 
-/// Interval between probes of a surviving node.
-const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+/// Shortest interval between probes of a surviving node.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(20);
+/// The interval grows to this share of the time since the fault, which bounds the measurement's
+/// error. At their first rate, the probes would keep the nodes of a slow machine from recovering.
+const PROBE_INTERVAL_SHARE: f64 = 0.02;
 /// Time limit for one probe, which may have been sent into a black hole.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The run fails if recovery takes longer than this.
@@ -137,10 +140,11 @@ pub async fn measure_recovery(
             }
             std::future::pending().await
         };
+        let interval = since.elapsed().mul_f64(PROBE_INTERVAL_SHARE);
         tokio::select! {
             biased;
             chat = answered => break chat,
-            () = sleep(PROBE_INTERVAL) => {}
+            () = sleep(interval.max(PROBE_INTERVAL_MIN)) => {}
         }
     };
     let took = since.elapsed();
