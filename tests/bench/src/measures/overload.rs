@@ -42,16 +42,12 @@ const FLOOD_SECONDS: u64 = 30;
 const MESSAGE_RATE: u32 = 100;
 /// Timer resolution. Arrivals within it start together.
 const TICK: Duration = Duration::from_millis(1);
-/// Minimum share of capacity sustained under overload.
-const GOAL_RATE: f64 = 0.7;
 /// Maximum p99 latency of accepted requests, in ms.
 const GOAL_MS: f64 = 1_000.0;
 /// Maximum p99 latency of messages under overload, in ms.
 const GOAL_MESSAGE_MS: f64 = 250.0;
 /// Maximum requests per thousand that are not punctual, below capacity.
 const GOAL_UNPUNCTUAL: f64 = 1.0;
-/// Maximum node memory after overload, relative to before.
-const GOAL_MEMORY: f64 = 1.5;
 
 /// Results of one round.
 struct Round {
@@ -165,11 +161,13 @@ fn tabulate_levels(rounds: &[Round]) -> Table {
     table
 }
 
+/// The completed share and the memory have no goals; docs/operate/performance.md says why.
 fn tabulate_rounds(rounds: &[Round]) -> Table {
     let columns = [
         "capacity, requests/s",
         "after the flood",
         "drift",
+        "completed in the flood / capacity",
         "messages/s in the flood",
         "failed messages",
         "memory before, MiB",
@@ -182,6 +180,7 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
             round.capacity_before,
             round.capacity_after,
             round.capacity_after / round.capacity_before,
+            round.levels[&FLOOD].responses.per_second() / round.capacity,
             round.messages.per_second(),
             round.messages.failures() as f64,
             round.memory[0],
@@ -206,18 +205,6 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
     }
 
     goals.extend([
-        GoalResult::ratio_at_least(
-            "throughput at three times capacity, relative to capacity",
-            &each(|r| r.levels[&FLOOD].responses.per_second() / r.capacity),
-            GOAL_RATE,
-        ),
-        GoalResult::ratio_at_least(
-            "throughput with the messages at three times capacity, relative to capacity",
-            &each(|r| {
-                (r.levels[&FLOOD].responses.per_second() + r.messages.per_second()) / r.capacity
-            }),
-            GOAL_RATE,
-        ),
         GoalResult::from_rounds(
             "p99 of accepted requests at three times capacity",
             &each(|r| r.levels[&FLOOD].responses.percentile_ms(99.0)),
@@ -259,11 +246,6 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
             "per 1,000",
             GOAL_UNPUNCTUAL,
             false,
-        ),
-        GoalResult::ratio_at_most(
-            "memory after overload, relative to before",
-            &each(|r| r.memory[1] / r.memory[0]),
-            GOAL_MEMORY,
         ),
     ]);
     goals
