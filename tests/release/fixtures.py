@@ -1,9 +1,8 @@
-"""Defines a release test, and the builds, tools and inputs that tests share.
+"""Defines a release test, and the builds and tools that tests share.
 
 All commands are bash. They run in the repository's root, after tests/scripts/common.sh.
 """
 
-import math
 from dataclasses import dataclass
 
 
@@ -17,17 +16,11 @@ class Need:
 
 @dataclass(frozen=True)
 class Fixture:
-    """Something that a test uses. A change of its setup, paths or crates voids the result."""
+    """Something that a test uses. The runner times it apart from the test."""
 
     needs: tuple[Need, ...] = ()
-    # Runs before the test's command, in the same shell.
+    # Builds programs. The test's command gets the variables `MERIDIAN_*` that this exports.
     setup: str = ""
-    # Files and directories.
-    paths: tuple[str, ...] = ()
-    # Crates whose code runs. Their dependencies come from cargo.
-    crates: tuple[str, ...] = ()
-    # Crates whose own tests run.
-    tested_crates: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -37,25 +30,31 @@ class ReleaseTest:
     about: str
     command: str
     fixtures: tuple[Fixture, ...]
-    # Makes the test an experiment, to repeat when this changes. Other tests gate each release.
-    subject: str = ""
+    # Completes the sentence "Repeat after changing ...".
+    subject: str
     # A regular expression for the output that RESULTS.md keeps.
     figures: str = ".+"
-    # The time limit includes a first build on two cores.
-    minutes_max: float = 120
-    valid_days: float = math.inf
 
-    @property
-    def is_gate(self):
-        return not self.subject
-
-    def collect(self, field):
-        """Returns the distinct values of one field of all fixtures, in order."""
-        values = (value for fixture in self.fixtures for value in getattr(fixture, field))
-        return list(dict.fromkeys(values))
+    def list_needs(self):
+        """Returns the distinct needs of all fixtures, in order."""
+        return list(dict.fromkeys(need for fixture in self.fixtures for need in fixture.needs))
 
     def format_setup(self):
         return "\n".join(fixture.setup for fixture in self.fixtures if fixture.setup)
+
+
+class Gate(ReleaseTest):
+    """A test that each release must pass. It fails if it takes too long to be run willingly."""
+
+    is_gate = True
+    minutes_max = 45
+
+
+class Experiment(ReleaseTest):
+    """A test that runs only when its subject has changed."""
+
+    is_gate = False
+    minutes_max = 240
 
 
 def need(reason, probe):
@@ -66,28 +65,13 @@ def need_tools(groups):
     return need(f"cannot install: {groups}", f"bash tests/scripts/install-tools.sh {groups}")
 
 
-def use_files(*paths):
-    return Fixture(paths=paths)
+def use_build(setup):
+    return Fixture(needs=(COMPILER,), setup=setup)
 
 
-def use_python(*paths):
-    """Names the files of a Python test that starts nodes, relative to tests/release."""
-    return use_files("tests/support/cluster.py", *(f"tests/release/{path}" for path in paths))
-
-
-def use_browser(*paths):
-    """Names the files of a browser test, relative to tests/pages."""
-    own = (f"tests/pages/{path}" for path in ("harness", "extra.config.js", *paths))
-    project = ("package.json", "package-lock.json", "playwright.config.js")
-    return Fixture(needs=need_tools("pages browser").needs, paths=(*own, *project))
-
-
-def use_crates(*crates, setup=""):
-    return Fixture(needs=(COMPILER,), setup=setup, crates=crates)
-
-
-def use_tests_of(crate):
-    return Fixture(needs=(COMPILER, *need_tools("system").needs), tested_crates=(crate,))
+def use_rust_tests(command):
+    """Builds the test programs of a `cargo test` command."""
+    return Fixture(needs=(COMPILER, *need_tools("system").needs), setup=f"{command} --no-run")
 
 
 def use_programs(build, directory):
@@ -96,7 +80,7 @@ def use_programs(build, directory):
         [ -n "${{MERIDIAN_BIN:-}}" ] || {build}
         export MERIDIAN_BIN="$(realpath "${{MERIDIAN_BIN:-$TARGET/{directory}}}")"
     """
-    return use_crates(*PRODUCT.crates, setup=setup)
+    return use_build(setup)
 
 
 def use_release(name, build=""):
@@ -105,7 +89,6 @@ def use_release(name, build=""):
     return Fixture(
         needs=(Need("the clone lacks an earlier release", f". {script}; git cat-file -e ${name}"),),
         setup=f". {script}; find_old_programs ${name} {build}",
-        paths=(script, "tests/release/upgrade/build.sh"),
     )
 
 
@@ -118,7 +101,8 @@ NAMESPACES = need(
     "bash tests/scripts/install-tools.sh namespaces && unshare --map-root-user --net true",
 )
 
-PRODUCT = use_crates("meridian-node", "meridian-cli")
+BUILD_TOOLS = Fixture(needs=(COMPILER,))
+BROWSER = need_tools("pages browser")
 DEV_PROGRAMS = use_programs("make build", "debug")
 FAST_PROGRAMS = use_programs("make build PROFILE=fast", "fast")
 SHIPPED_PROGRAMS = use_programs("make release", "release")
@@ -132,19 +116,12 @@ NEXT_PROGRAMS = Fixture(
           cargo build --locked --features test-util --bin meridian --bin meridian-node
         export MERIDIAN_NEXT_BIN="$(realpath "${MERIDIAN_NEXT_BIN:-$TARGET/next/debug}")"
     """,
-    paths=("tests/release/upgrade/next.patch", "tests/release/upgrade/build.sh"),
 )
 
-# Packages also hold the changelog and the docs. A page is an input only if a test follows it.
-PACKAGING = use_files(
-    "deploy", "LICENSE", "package.json", "tests/pages/vendored.json", "tests/release/deploy"
-)
 CLEAN_MACHINES = (
     ROOT_USER,
     DEBIAN,
     need_tools("machines podman compose pebble seaweedfs"),
     SHIPPED_PROGRAMS,
-    PACKAGING,
-    use_browser("tools/deploy-outside.js"),
-    use_files("docs/start/quickstart.md", "docs/start/routing-only.md", "docs/operate/runbooks"),
+    BROWSER,
 )

@@ -1,4 +1,8 @@
-"""Reads and writes RESULTS.md, which is the only record of the release tests."""
+"""Reads and writes RESULTS.md, which is the only record of the release tests.
+
+The file has all that is needed to write it again. A runner thus keeps the results of tests that it
+does not know, such as one that was added after it started.
+"""
 
 import re
 import textwrap
@@ -6,16 +10,17 @@ from dataclasses import dataclass
 
 HEADER = """# Results of the release tests
 
-`make test-release` writes this file. It holds the last run of each test at its full size.
-
-A result counts only while the test's inputs still have the digest in its row, and
-`make test-release ARGS=--list` shows which do. A row without a digest is a note from the release
-that it names, and never counts.
+`make test-release` writes this file. It holds the last run of each test, at the full size that the
+test had in that commit. Repeat a test when its subject has changed, and all gates before a release.
 [Testing](../../docs/internals/testing.md#release-tests) explains the rules.
+
+The column *took* has the time of the test itself, and *builds* that of its programs and tools.
+Where *builds* is empty, *took* includes them.
 """
-COLUMNS = "| test | result | date | commit | took | inputs |\n|---|---|---|---|---|---|\n"
+COLUMNS = "| test | result | date | commit | took | builds |\n|---|---|---|---|---|---|\n"
+EXPERIMENTS = "\n## Experiments\n"
 ROW = re.compile(r"^\| \[([\w-]+)\]\(#\1\) \|(.*)\|$", re.M)
-FIGURES = re.compile(r"^### ([\w-]+)\n.*\n\n((?:    .*\n)+)", re.M)
+SECTION = re.compile(r"^### ([\w-]+)\nChecks that (.*)\.\n(?:\n((?:    .*\n)+))?", re.M)
 
 
 @dataclass(frozen=True)
@@ -24,32 +29,40 @@ class Result:
     date: str
     commit: str
     took: str
-    digest: str
+    builds: str
+    is_gate: bool
+    about: str
     figures: str
 
 
 def read_results(path):
     """Returns each test's result, by name."""
     text = path.read_text("utf-8") if path.exists() else ""
-    figures = {name: textwrap.dedent(block).rstrip() for name, block in FIGURES.findall(text)}
-    return {
-        name: Result(*map(str.strip, cells.split("|")), figures.get(name, ""))
-        for name, cells in ROW.findall(text)
-    }
+    sections = {name: (about, figures) for name, about, figures in SECTION.findall(text)}
+
+    results = {}
+    for row in ROW.finditer(text):
+        about, figures = sections[row[1]]
+        results[row[1]] = Result(
+            *map(str.strip, row[2].split("|")),
+            is_gate=row.start() < text.index(EXPERIMENTS),
+            about=about,
+            figures=textwrap.dedent(figures).rstrip(),
+        )
+    return results
 
 
-def write_results(path, tests, results):
+def record_result(path, name, result):
+    """Adds or replaces one test's result, and keeps all others."""
+    results = read_results(path) | {name: result}
+
     text = HEADER
-    for title, is_gate in [("Gates", True), ("Experiments", False)]:
-        rows = (format_row(test, results) for test in tests if test.is_gate == is_gate)
-        text += f"\n## {title}\n{COLUMNS}{''.join(rows)}"
+    for heading, is_gate in [("\n## Gates\n", True), (EXPERIMENTS, False)]:
+        rows = (format_row(*item) for item in results.items() if item[1].is_gate == is_gate)
+        text += f"{heading}{COLUMNS}{''.join(rows)}"
 
     text += "\n## Figures\n"
-    for test in tests:
-        if result := results.get(test.name):
-            text += f"\n### {test.name}\nChecks that {test.about}.\n"
-            if result.figures:
-                text += f"\n{textwrap.indent(result.figures, '    ')}\n"
+    text += "".join(format_section(*item) for item in results.items())
 
     # An interruption must not cost the results of earlier days.
     draft = path.with_suffix(".new")
@@ -57,10 +70,11 @@ def write_results(path, tests, results):
     draft.replace(path)
 
 
-def format_row(test, results):
-    result = results.get(test.name)
-    if not result:
-        return f"| {test.name} | never run | | | | |\n"
+def format_row(name, result):
+    cells = [result.status, result.date, result.commit, result.took, result.builds]
+    return f"| [{name}](#{name}) | {' | '.join(cells)} |\n"
 
-    cells = [result.status, result.date, result.commit, result.took, result.digest]
-    return f"| [{test.name}](#{test.name}) | {' | '.join(cells)} |\n"
+
+def format_section(name, result):
+    figures = result.figures and f"\n{textwrap.indent(result.figures, '    ')}\n"
+    return f"\n### {name}\nChecks that {result.about}.\n{figures}"

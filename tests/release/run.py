@@ -1,8 +1,8 @@
-"""Runs the release tests that have no valid result, and records each in RESULTS.md.
+"""Runs release tests, and records each result in RESULTS.md.
 
 Without names, it takes the tests that gate a release. It goes on after a failure.
 Exits with 0 if every selected test passed, with 1 if one failed, and with 3 if one has no result.
-Through make: make test-release ARGS="--again sim chaos"
+Through make: make test-release ARGS="sim chaos"
 """
 
 import argparse
@@ -10,23 +10,25 @@ import contextlib
 import datetime
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
+import tempfile
 import textwrap
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from catalog import list_tests
-from inputs import WorkTree
-from results import Result, read_results, write_results
+from results import Result, read_results, record_result
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = "tests/release/RESULTS.md"
 PASSED, FAILED, NOT_RUN, REHEARSED = "passed", "FAILED", "not run", "rehearsed"
-VALID = "valid"
 PROBE_MINUTES_MAX = 30
+# This allows for a first build of the shipped programs on two cores.
+BUILD_MINUTES_MAX = 120
 # The time in which a test may clean up after SIGTERM.
 STOP_SECONDS = 10
 FIGURE_LINES_MAX = 60
@@ -44,67 +46,70 @@ class Outcome:
     status: str
     note: str = ""
     figures: str = ""
+    # The times of the test itself, and of its tools and builds.
+    took: str = ""
+    builds: str = ""
 
 
 class Runner:
     """Runs tests in a clone. A rehearsal neither uses nor changes the recorded results."""
 
-    def __init__(self, root, tests, *, is_rehearsal=False):
+    def __init__(self, root, *, is_rehearsal=False):
         self.root = root
-        self.tests = tests
         self.is_rehearsal = is_rehearsal
         self.results = root / RESULTS
         self.logs = root / os.environ.get("CARGO_TARGET_DIR", "target") / "test-release"
 
-    def judge_result(self, test, tree):
-        """Returns VALID, or the reason why a test's recorded result does not count."""
-        result = read_results(self.results).get(test.name)
-        if not result or not result.digest:
-            return "no result"
-        if result.digest != tree.compute_digest(test):
-            return "outdated"
-        if result.status != PASSED:
-            return FAILED
-
-        age = datetime.date.today() - datetime.date.fromisoformat(result.date)
-        return "expired" if age.days > test.valid_days else VALID
-
-    def run_tests(self, selected, *, again=False):
+    def run_tests(self, tests, *, since=None):
         """Returns the outcome of each test, by name."""
-        outcomes = {test.name: Outcome(NOT_RUN, "interrupted") for test in selected}
+        outcomes = {test.name: Outcome(NOT_RUN, "interrupted") for test in tests}
         with contextlib.suppress(KeyboardInterrupt):
-            for test in selected:
-                outcomes[test.name] = outcome = self.update_result(test, again)
-                print(f"{test.name}: {outcome.status}, {outcome.note}", flush=True)
-
-        tree = WorkTree(self.root)
-        for test in selected:
-            if outcomes[test.name].status == PASSED and self.judge_result(test, tree) != VALID:
-                outcomes[test.name] = Outcome(NOT_RUN, "its inputs have changed since it started")
+            for test in tests:
+                outcomes[test.name] = outcome = self.update_result(test, since)
+                print(format_outcome(test.name, outcome), flush=True)
         return outcomes
 
-    def update_result(self, test, again):
+    def update_result(self, test, since):
         if self.is_rehearsal:
             outcome = self.run_test(test)
-            return Outcome(REHEARSED, outcome.note) if outcome.status == PASSED else outcome
+            return replace(outcome, status=REHEARSED) if outcome.status == PASSED else outcome
 
-        tree = WorkTree(self.root)
-        if not again and self.judge_result(test, tree) == VALID:
+        if since and self.has_passed_since(test, since):
             return Outcome(PASSED, "in an earlier run")
 
-        digest = tree.compute_digest(test)
-        commit = describe_commit(tree, test)
-        began = time.monotonic()
+        commit = self.describe_commit()
         outcome = self.run_test(test)
 
-        # After an edit of its inputs, nobody knows which version the test saw.
-        if outcome.status != NOT_RUN and WorkTree(self.root).compute_digest(test) == digest:
-            today = datetime.date.today().isoformat()
-            took = format_elapsed(began)
-            result = Result(outcome.status, today, commit, took, digest, outcome.figures)
-            results = read_results(self.results) | {test.name: result}
-            write_results(self.results, self.tests, results)
+        if outcome.status != NOT_RUN:
+            result = Result(
+                status=outcome.status,
+                date=datetime.date.today().isoformat(),
+                commit=commit,
+                took=outcome.took,
+                builds=outcome.builds,
+                is_gate=test.is_gate,
+                about=test.about,
+                figures=outcome.figures,
+            )
+            record_result(self.results, test.name, result)
         return outcome
+
+    def has_passed_since(self, test, since):
+        """Returns true if a test's last run passed, in the commit `since` or in a later one."""
+        result = read_results(self.results).get(test.name)
+        if not result or result.status != PASSED:
+            return False
+
+        commit = result.commit.split()[0]
+        return self.run_git("merge-base", "--is-ancestor", since, commit).returncode == 0
+
+    def describe_commit(self):
+        commit = self.run_git("rev-parse", "--short=8", "HEAD").stdout.strip()
+        edits = self.run_git("status", "--porcelain", "--", f":!{RESULTS}").stdout
+        return f"{commit} with edits" if edits else commit
+
+    def run_git(self, *arguments):
+        return subprocess.run(["git", *arguments], cwd=self.root, capture_output=True, text=True)
 
     def run_test(self, test):
         log = self.logs / f"{test.name}.log"
@@ -113,24 +118,31 @@ class Runner:
         print(f"{test.name}: running; see {log}", flush=True)
 
         began = time.monotonic()
-        for need in test.collect("needs"):
+        for need in test.list_needs():
             if self.run_shell(need.probe, log, PROBE_MINUTES_MAX) != 0:
                 return Outcome(NOT_RUN, need.reason)
 
-        script = f"{test.format_setup()}\necho '{MARKER}'\n{test.command}"
-        code = self.run_shell(script, log, test.minutes_max)
+        # The builds have a shell and a time limit of their own, and pass on where the programs are.
+        with tempfile.NamedTemporaryFile() as file:
+            variables = shlex.quote(file.name)
+            save = f'for name in "${{!MERIDIAN_@}}"; do declare -p "$name"; done >{variables}'
+            code = self.run_shell(f"{test.format_setup()}\n{save}", log, BUILD_MINUTES_MAX)
+            builds = format_elapsed(began)
+            if code != 0:
+                reason = f"the builds: {describe_exit(code, BUILD_MINUTES_MAX)}"
+                return replace(describe_failure(reason, self.read_output(log)), builds=builds)
+
+            began = time.monotonic()
+            script = f". {variables}\necho '{MARKER}'\n{test.command}"
+            code = self.run_shell(script, log, test.minutes_max)
+
+        outcome = judge_output(test, code, self.read_output(log))
+        return replace(outcome, took=format_elapsed(began), builds=builds)
+
+    def read_output(self, log):
+        """Returns the output of the test, or that of the builds if the test has not begun."""
         output = log.read_text("utf-8", errors="replace").rpartition(f"{MARKER}\n")[2]
-        output = output.replace(f"{self.root}/", "")
-        if code is None:
-            return describe_failure(f"took over {test.minutes_max} minutes", output)
-        if code != 0:
-            return describe_failure(f"exit code {code}", output)
-
-        counts = TEST_COUNT.findall(output)
-        if counts and not any(map(int, counts)):
-            return describe_failure("no test matched", output)
-
-        return Outcome(PASSED, format_elapsed(began), extract_figures(test, output))
+        return output.replace(f"{self.root}/", "")
 
     def run_shell(self, command, log, minutes_max):
         """Logs a command's output. Returns its exit code, or None at the time limit."""
@@ -165,11 +177,24 @@ def stop_group(process):
     process.wait()
 
 
-def describe_commit(tree, test):
-    commit = tree.run("git", "rev-parse", "--short=8", "HEAD").strip()
-    changes = tree.run("git", "status", "-z", "--no-renames", "--untracked-files").split("\0")
-    edited = {change[3:] for change in changes} & tree.list_inputs(test)
-    return f"{commit} with edits" if edited else commit
+def judge_output(test, code, output):
+    if code != 0:
+        return describe_failure(describe_exit(code, test.minutes_max), output)
+
+    counts = TEST_COUNT.findall(output)
+    if counts and not any(map(int, counts)):
+        return describe_failure("no test matched", output)
+
+    return Outcome(PASSED, figures=extract_figures(test, output))
+
+
+def describe_exit(code, minutes_max):
+    return f"took over {minutes_max} minutes" if code is None else f"exit code {code}"
+
+
+def format_outcome(name, outcome):
+    times = outcome.took and f"{outcome.took}, after {outcome.builds} of builds"
+    return f"{name:15}{outcome.status:11}{'; '.join(filter(None, [outcome.note, times]))}"
 
 
 def format_elapsed(began):
@@ -204,11 +229,12 @@ def choose_exit_code(outcomes, *, is_release=False):
     return 3 if NOT_RUN in statuses or (is_release and REHEARSED in statuses) else 0
 
 
-def print_tests(runner):
-    tree = WorkTree(runner.root)
-    for test in runner.tests:
-        kind = "gate" if test.is_gate else f"repeat after changing {test.subject}"
-        print(f"{test.name:15}{runner.judge_result(test, tree):11}{kind}: {test.about}")
+def print_tests(tests, results):
+    for test in tests:
+        result = results.get(test.name)
+        last = f"{result.status} {result.date} {result.commit}" if result else "never run"
+        kind = "gate" if test.is_gate else "experiment"
+        print(f"{test.name:15}{kind:12}{last:28} repeat after changing {test.subject}")
 
 
 def parse_options():
@@ -217,20 +243,24 @@ def parse_options():
     )
     parser.add_argument("names", nargs="*", metavar="TEST", help="run only these tests")
     parser.add_argument("--all", action="store_true", help="also run the experiments")
-    parser.add_argument("--again", action="store_true", help="also run tests with a valid result")
+    parser.add_argument(
+        "--since", metavar="COMMIT", help="skip tests that passed in this commit or a later one"
+    )
     parser.add_argument("--smallest", action="store_true", help="rehearse at the smallest size")
-    parser.add_argument("--list", action="store_true", help="list all tests and their states")
+    parser.add_argument("--list", action="store_true", help="list the tests, results and subjects")
     options = parser.parse_intermixed_args()
 
     if unknown := set(options.names) - {test.name for test in list_tests()}:
         parser.error(f"there is no test {', '.join(sorted(unknown))}; see --list")
+    if options.since and Runner(ROOT).run_git("log", "-1", options.since, "--").returncode != 0:
+        parser.error(f"there is no commit {options.since}")
     return options
 
 
 def main():
     options = parse_options()
     if options.list:
-        print_tests(Runner(ROOT, list_tests()))
+        print_tests(list_tests(), read_results(ROOT / RESULTS))
         return 0
 
     tests = list_tests(options.smallest)
@@ -242,12 +272,12 @@ def main():
     # A cancelled job must stop its test and print the table, as Ctrl-C does.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    runner = Runner(ROOT, tests, is_rehearsal=bool(overrides))
-    outcomes = runner.run_tests([test for test in tests if test.name in names], again=options.again)
+    runner = Runner(ROOT, is_rehearsal=bool(overrides))
+    outcomes = runner.run_tests([test for test in tests if test.name in names], since=options.since)
 
     print()
     for name, outcome in outcomes.items():
-        print(f"{name:15}{outcome.status:11}{outcome.note}")
+        print(format_outcome(name, outcome))
     return choose_exit_code(outcomes, is_release=not options.names)
 
 
