@@ -82,12 +82,11 @@ test.describe.serial("the answer bot", () => {
     await desk.accept("Do you sell hats?");
     await desk.waitForText("No saved reply fits");
     const foreign = { chatId: stranger.chatId, agentId: person, replyId: "elsewhere" };
-    const called = desk.page.evaluate(async (request) => {
-      const { src } = document.querySelector("script[type=module][src]");
-      const { call } = await import(new URL("../shared/api.js", src));
-      return call("PageService/SuggestReplies", request);
-    }, foreign);
-    await assert.rejects(called, /elsewhere/);
+    const refusal = await desk.page.evaluate(async (body) => {
+      const options = { method: "POST", headers: { "content-type": "application/json" }, body };
+      return (await fetch("/desk/api/livechat.v1.PageService/SuggestReplies", options)).json();
+    }, JSON.stringify(foreign));
+    assert.match(refusal.message, /elsewhere/);
   });
 
   test("uses a supervisor's translation at once, and ends a solved chat", async () => {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { inspect, savePictures } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
+import { loadModules } from "./harness/modules.js";
 import { Shop, Visitor } from "./harness/shop.js";
 import { test } from "./harness/test.js";
 
@@ -34,9 +35,7 @@ function findSmallControls() {
 }
 
 /** Applies 216 colours as the brand's, and lists the pairs of tokens with too little contrast. */
-async function findFaintPairs() {
-  const main = document.querySelector("script[type=module][src]").src;
-  const { applyBrand } = await import(new URL("brand.js", main));
+function findFaintPairs({ applyBrand }) {
   const probe = document.body.appendChild(document.createElement("i"));
   function measureLuminance(token) {
     probe.style.color = `var(--${token})`;
@@ -134,13 +133,14 @@ test.describe("a brand's widget", () => {
   test("derives readable text and visible controls from any colour", async () => {
     await shop.openQueue();
     const { page, frame } = await shop.visit();
+    const brand = await loadModules(frame, "./embed/brand.js");
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       await frame.waitForFunction(
         (scheme) => matchMedia(`(prefers-color-scheme: ${scheme})`).matches,
         colorScheme,
       );
-      assert.deepEqual(await frame.evaluate(findFaintPairs), [], colorScheme);
+      assert.deepEqual(await frame.evaluate(findFaintPairs, brand), [], colorScheme);
     }
   });
 

@@ -229,7 +229,7 @@ test.describe.serial("messengers", () => {
     await closeChat(chatId);
 
     const sam = await office.signIn("sam", { role: "supervisor" });
-    await sam.openAddress(`transcript?chat=${chatId}`);
+    await sam.openAddress(`inbox?chat=${chatId}`);
     await sam.click("Follow up");
     await sam.waitForText("Choose a template", sam.dialog);
     await inspect(sam.page, "desk-whatsapp-follow-up", "dialog");

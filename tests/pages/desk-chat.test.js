@@ -134,9 +134,8 @@ test.describe("the open chat", () => {
     const { page } = desk;
     const marks = [];
     page.on("request", (request) => /MarkRead/.test(request.url()) && marks.push(request));
-    await desk.openAddress(`transcript?chat=${other.chatId}`);
+    await desk.openAddress(`inbox?chat=${other.chatId}`);
     await desk.waitForText("Bruno is handling this chat");
-    assert.ok(page.url().endsWith(`#/inbox?chat=${other.chatId}`));
     await desk.field.and(page.locator(":read-write")).fill("A draft that waits");
 
     await desk.click(/Where is order 77\?.*Unverified address/);

@@ -35,21 +35,18 @@ async function measureTraffic({ page }) {
   return { calls, events: listTypes(events), seconds };
 }
 
-/** Returns the data that a desk has now. */
-function readState({ page }) {
-  return page.evaluate(async () => {
-    const main = document.querySelector("script[src$='/desk/main.js']").src;
-    const { me, directory } = await import(new URL("state.js", main));
-    return { ...me.value, ...directory.value };
-  });
-}
-
 test.describe("an idle desk", () => {
   const office = new Office({ size: 2, nodeUrls: true });
 
-  /** Returns a desk that holds a chat, and thus has three streams. */
+  /** Returns a desk that holds a chat, and thus has three streams. `state` is what it has read. */
   async function startDesk(agentId, { asksAsBefore = false, ...options } = {}) {
+    const state = {};
     async function prepare(page) {
+      page.on("response", async (response) => {
+        if (!/(WhoAmI|GetDesk)$/.test(response.url())) return;
+        // The page may close before the body is read.
+        Object.assign(state, await response.json().catch(() => {}));
+      });
       await page.addInitScript(holdIntervals);
       await recordTraffic(page, { asksAsBefore });
     }
@@ -58,7 +55,7 @@ test.describe("an idle desk", () => {
     await desk.accept("Hello");
     await desk.say("Welcome");
     await desk.waitForThread(["Hello", "Welcome"]);
-    return { desk, chat };
+    return { desk, chat, state };
   }
 
   test("gets one event a second and makes no call, unless it asks as 0.2 did", async () => {
@@ -70,11 +67,12 @@ test.describe("an idle desk", () => {
     // The pending list changes without the session or the configuration.
     const pending = await office.addChat("Later");
     await desk.accept("Later");
-    await desk.page.evaluate(async (chatId) => {
-      const main = document.querySelector("script[src$='/desk/main.js']").src;
-      await (await import(new URL("work.js", main))).perform({ setPending: { chatId } });
-    }, pending.chatId);
-    await eventually(async () => assert.equal((await readState(desk)).pendingChats?.length, 1));
+    await desk.say("Anything else?");
+    await desk.waitForThread(["Later", "Anything else?"]);
+    await desk.act("Wait");
+    const heading = desk.page.getByRole("heading", { name: "Pending" });
+    await heading.waitFor();
+    await desk.rows.filter({ hasText: "Welcome" }).click();
 
     // The desk must have chosen its node, and the effects of the last action must have arrived.
     await desk.page.evaluate(() => window.runMinute());
@@ -99,7 +97,7 @@ test.describe("an idle desk", () => {
     });
 
     await pending.call("SupervisorService/CloseChat", { requestId: "close" });
-    await eventually(async () => assert.equal((await readState(desk)).pendingChats, undefined));
+    await heading.waitFor({ state: "detached" });
     await desk.page.waitForFunction(() =>
       window.traffic.events.some(({ type }) => type === "summary"),
     );
@@ -108,8 +106,8 @@ test.describe("an idle desk", () => {
   test("learns of a new name, shift or saved reply, and of another tab's sign-in", async () => {
     const [bruno, carla] = await office.hire("changes", ["Bruno", "Carla"]);
     // Bruno's tab may still ask for his chat with Carla's cookie, which the node refuses.
-    const { desk } = await startDesk(bruno, { expectedErrors: /status of 40[13]/ });
-    const waitForState = (check) => eventually(async () => assert.ok(check(await readState(desk))));
+    const { desk, state } = await startDesk(bruno, { expectedErrors: /status of 40[13]/ });
+    const waitForState = (check) => eventually(() => assert.ok(check(state)));
 
     await office.hire("changes", ["Bruno B."]);
     await waitForState(({ agentName }) => agentName === "Bruno B.");

@@ -87,14 +87,19 @@ test.describe("a steady desk", () => {
   test("moves no row for a warning bar, and no agent's tile on Now", async () => {
     const ids = await office.hire("tiles", ["Ada", "Bruno", "Abel"]);
     await addChat("Ana");
-    const desk = await office.signIn("sara", { role: "supervisor" });
+    const desk = await office.signIn("sara", {
+      role: "supervisor",
+      expectedErrors: /status of 400/,
+    });
     const { page } = desk;
     async function checkWarning(target) {
+      const held = new Promise((resolve) => page.route(/sign-out$/, resolve, { times: 1 }));
+      await desk.press("Control+k");
+      await desk.pick("Sign out");
+      const signOut = await held;
       const checkPlace = await aimAt(target);
-      await page.evaluate(async () => {
-        const main = document.querySelector("script[src$='main.js']").src;
-        (await import(new URL("state.js", main))).problem.value = "Something failed.";
-      });
+      const json = { code: "invalid_argument", message: "Something failed." };
+      await signOut.fulfill({ status: 400, json });
       await desk.waitForText("Something failed.");
       await checkPlace();
       await savePictures(page, `desk-warning-${page.viewportSize().width}`);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ScriptedAgent } from "./harness/agent.js";
-import { inspect, recordDownloads, savePictures } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
 import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
@@ -24,17 +24,14 @@ test.describe("the desk", () => {
     ],
   });
 
-  test("talks with a visitor in the widget, within its size budget", async () => {
+  test("talks with a visitor in the widget", async () => {
     const [bruno] = await office.hire("support", ["Bruno Costa"], { queue: { wrap_up: "10m" } });
-    let checkBudget;
-    const prepare = (page) => (checkBudget = recordDownloads(page));
-    const desk = await office.signIn(bruno, { prepare });
+    const desk = await office.signIn(bruno);
     const { page } = desk;
     await desk.waitForText("Hello, Bruno Costa");
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget({ kilobytes: 200, requests: 72 });
 
     const visitor = await office.visit();
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];

@@ -162,7 +162,7 @@ test.describe("the inbox", () => {
     await office.addChat("Another");
     for (const locale of ["de-DE", "ar-EG"]) {
       const desk = await office.signIn("sara", { role: "supervisor", locale });
-      await desk.openAddress(`history?words=${chatId}`);
+      await desk.openAddress(`inbox?list=search&q=${chatId}`);
       await desk.waitForText("Anonymous", desk.rows);
       // A wait has an icon, which the time of arrival lacks.
       await desk.rows.locator(".wait > .icon").waitFor();

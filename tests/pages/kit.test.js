@@ -1,16 +1,12 @@
 // The desk's shell and its shared components.
 import assert from "node:assert/strict";
 import { inspect } from "./harness/browser.js";
+import { loadModules } from "./harness/modules.js";
 import { Office } from "./harness/office.js";
 import { test } from "./harness/test.js";
 
 /** Draws `Wait` for waits of these ages with a target of two minutes. It runs in the page. */
-async function drawWaits(ages) {
-  const base = document.querySelector('script[src$="/desk/main.js"]').src;
-  const { h, render } = await import("preact");
-  const { Wait } = await import(new URL("kit/kit.js", base));
-  const { now } = await import(new URL("clock.js", base));
-
+function drawWaits([{ h, render, Wait, now }, ages]) {
   return ages.map(([seconds, countsStaffedHours]) => {
     const [startedAt, soonAt, lateAt] = [0, 90, 120].map((offset) =>
       new Date(now.value + 1000 * (offset - seconds)).toISOString(),
@@ -26,9 +22,14 @@ test.describe("the desk's kit", () => {
 
   test("shows a wait with units, and its urgency by shape and in words", async () => {
     const { page } = await office.createDesk();
+    async function draw(ages) {
+      const modules = await loadModules(page, "preact", "./desk/kit/kit.js", "./desk/clock.js");
+      return page.evaluate(drawWaits, [modules, ages]);
+    }
+
     await page.goto(`${office.cluster.origin}/desk`);
     const ages = [[-5], [89], [90], [120], [1085, true], [3900], [162_000]];
-    assert.deepEqual(await page.evaluate(drawWaits, ages), [
+    assert.deepEqual(await draw(ages), [
       "icon-clock 0s",
       "icon-clock 1m 29s",
       "icon-hourglass 1m 30s soon late",
@@ -39,7 +40,7 @@ test.describe("the desk's kit", () => {
     ]);
 
     await page.goto(`${office.cluster.origin}/desk?language=ja`);
-    assert.deepEqual(await page.evaluate(drawWaits, [[65]]), ["icon-clock 1分 05秒"]);
+    assert.deepEqual(await draw([[65]]), ["icon-clock 1分 05秒"]);
   });
 
   test("names keys as the reader's keyboard does", async () => {

@@ -99,7 +99,7 @@ test.describe("surveys and reviews", () => {
     const close = { requestId: "lamp", supervisorId: "sam", chatId };
     await office.cluster.call("SupervisorService/CloseChat", close);
 
-    await desk.page.goto(`${office.cluster.origin}/desk#/transcript?chat=${chatId}`);
+    await desk.page.goto(`${office.cluster.origin}/desk#/inbox?chat=${chatId}`);
     await desk.click("Follow up");
     await desk.waitForText("only if they return to your website", desk.dialog);
     await desk.waitForText("English", desk.dialog);

@@ -67,7 +67,9 @@ test.describe("the manager's pages", () => {
   }
 
   test("pages, filters and searches closed chats, and opens one", async () => {
-    const desk = await openAt("history", { expectedErrors: /status of 400.*SearchChats/ });
+    const desk = await openAt("inbox?list=search", {
+      expectedErrors: /status of 400.*SearchChats/,
+    });
     const { page } = desk;
     await desk.waitForText("Chats: 25, and older ones");
     await desk.click("Show more");

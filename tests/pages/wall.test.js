@@ -115,7 +115,7 @@ test.describe("the wallboard", () => {
     await page.keyboard.press("Alt+t");
     await page.getByRole("row", { name: /^US .* 2 agents at work 9/ }).waitFor();
     await inspect(page, "wall-table");
-    await checkBudget({ kilobytes: 86, requests: 25 });
+    await checkBudget({ kilobytes: 85, requests: 6 });
   });
 
   test("puts the sun where the demo's clock says", async () => {
@@ -151,7 +151,7 @@ test.describe("the wallboard", () => {
   test("reloads if a node lacks its files, and if the nodes have a new version", async () => {
     const page = await openScreen({ expectedErrors: /status of 404|net::ERR_/ });
     let missing = 1;
-    await page.route("**/wall/map.js", (route) =>
+    await page.route("**/wall/main.js", (route) =>
       missing-- > 0 ? route.fulfill({ status: 404 }) : route.continue(),
     );
     await page.clock.install();

@@ -14,7 +14,7 @@ const PANE = { width: 600, height: 540 };
 const FAILOVER_ERRORS = [NETWORK_ERRORS, /status of 409/];
 
 const FONT = readFileSync(
-  new URL("../../../node/helpdesk/pages/vendor/inter.woff2", import.meta.url),
+  new URL("../../../node/helpdesk/bundle/vendor/inter-latin-wght-normal.woff2", import.meta.url),
 );
 const STYLE = `
   @font-face { font-family: Inter; font-weight: 100 900; src: url(data:font/woff2;base64,${FONT.toString("base64")}) }
