@@ -26,7 +26,7 @@ use report::{BenchReport, Section};
 /// Timeout for one benchmark of one build.
 const BENCHMARK_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
-/// Generated etcd API. The latency floor benchmark also uses it.
+/// Generated etcd API.
 #[allow(missing_docs)]
 mod etcd {
     tonic::include_proto!("etcdserverpb");
@@ -93,15 +93,9 @@ impl BenchOptions {
 /// Helper processes that benchmarks start.
 #[derive(Debug, Subcommand)]
 enum BenchSubprocess {
-    /// Run one of the two servers of the latency floor benchmark
-    #[command(hide = true)]
-    Floor(measures::floor::Server),
     /// Measure routing decisions at one state size
     #[command(hide = true)]
     Decide(measures::decision::Decide),
-    /// Build a routing state and print its memory usage
-    #[command(hide = true)]
-    Hold(measures::footprint::held::Hold),
 }
 
 fn main() -> ExitCode {
@@ -121,11 +115,8 @@ fn main() -> ExitCode {
 }
 
 async fn run(mut options: BenchOptions) -> anyhow::Result<()> {
-    match options.role.take() {
-        Some(BenchSubprocess::Floor(server)) => return server.serve().await,
-        Some(BenchSubprocess::Decide(decide)) => return decide.run(),
-        Some(BenchSubprocess::Hold(hold)) => return hold.run(),
-        None => {}
+    if let Some(BenchSubprocess::Decide(decide)) = options.role.take() {
+        return decide.run();
     }
     // Handle signals, so that destructors stop child processes and delete their data.
     let mut interrupted = signal(SignalKind::interrupt())?;
@@ -150,7 +141,6 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         before: before.context("--before")?,
         node: own.with_file_name("meridian-node"),
         cli: own.with_file_name("meridian"),
-        sun: own.with_file_name("sun"),
         own,
         data_dir: options.data_dir,
         quick: options.quick,

@@ -4,7 +4,7 @@ mod plot;
 
 use std::fmt::Write as _;
 
-use self::plot::{Plot, PlotLine, Scale};
+use self::plot::{Plot, PlotLine};
 use crate::report::{BenchReport, Section, figure};
 
 /// The style sheet of the page.
@@ -86,11 +86,6 @@ fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
         });
         let plot = Plot {
             title: format!("{} (x axis: {})", curves.title, curves.across),
-            scale: if curves.log {
-                Scale::Log
-            } else {
-                Scale::Linear
-            },
             x_label: Box::new(figure),
             lines: lines.collect(),
         };

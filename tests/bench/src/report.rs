@@ -92,21 +92,6 @@ pub struct Section {
     pub stolen_percent: u64,
 }
 
-impl Section {
-    /// Adds a measurement's results or records its error, so that other measurements can continue.
-    pub fn add(&mut self, name: &str, result: anyhow::Result<Self>) {
-        match result {
-            Ok(result) => {
-                self.how += &result.how;
-                self.tables.extend(result.tables);
-                self.curves.extend(result.curves);
-                self.reaches.extend(result.reaches);
-            }
-            Err(error) => self.failed.push(format!("{name}: {error:#}")),
-        }
-    }
-}
-
 /// A table of results.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Table {
@@ -154,8 +139,6 @@ pub struct Curves {
     pub title: String,
     /// Label of the x axis.
     pub across: String,
-    /// True if the y axis is logarithmic.
-    pub log: bool,
     /// Name and (x, y) points of each line.
     pub lines: Vec<(String, Vec<(f64, f64)>)>,
 }

@@ -155,9 +155,7 @@ pub(super) async fn start_agents(
 }
 
 /// Connects the visitors, round-robin.
-pub(super) async fn connect_visitors(
-    cluster: &BenchCluster,
-) -> anyhow::Result<Vec<MeridianVisitor>> {
+async fn connect_visitors(cluster: &BenchCluster) -> anyhow::Result<Vec<MeridianVisitor>> {
     let visitors = cluster.channels(VISITORS, None).await?;
     let visitors = visitors
         .into_iter()
@@ -171,7 +169,7 @@ pub(super) async fn connect_visitors(
 }
 
 /// A visitor connected to Meridian.
-pub(super) struct MeridianVisitor {
+struct MeridianVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
     sequence: u64,
@@ -179,7 +177,7 @@ pub(super) struct MeridianVisitor {
 
 impl MeridianVisitor {
     /// Starts a chat and waits until it is durable. An error is a short reason, to group failures.
-    pub(super) async fn arrive(&mut self, topic: String) -> Result<(), String> {
+    async fn arrive(&mut self, topic: String) -> Result<(), String> {
         self.sequence += 1;
         let request = start_chat_request(format!("{}-{}", self.name, self.sequence), topic);
         let started = self.service.start_chat(request).await;

@@ -14,8 +14,8 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::BenchContext;
-use super::footprint::start::launch;
 use super::growth::fill;
+use super::restart::launch;
 use super::visitor::start_chat_request;
 use crate::cluster::{BenchCluster, agent_id, connect};
 use crate::machine::resident_mib;

@@ -4,7 +4,7 @@
 //! [`apply_measured_commands`]. This needs neither a second build nor `unsafe` client requests.
 
 #[path = "../../../../node/routing/core/benches/support/mod.rs"]
-pub mod support;
+mod support;
 
 use std::hint::black_box;
 use std::path::Path;
@@ -219,7 +219,6 @@ pub async fn measure_decisions(bench: &BenchContext) -> anyhow::Result<Section> 
         curves: vec![Curves {
             title: "Decision time p50, us".to_owned(),
             across: "number of agents and of chats".to_owned(),
-            log: false,
             lines,
         }],
         reaches,
@@ -245,7 +244,7 @@ async fn time_decisions(bench: &BenchContext, size: usize) -> anyhow::Result<Vec
 async fn count_instructions(bench: &BenchContext, size: usize) -> anyhow::Result<Vec<u64>> {
     let dir = bench.temp_dir()?;
     let file = dir.path().join("counts");
-    let mut command = valgrind("callgrind");
+    let mut command = callgrind();
     command
         .args([
             "--collect-atstart=no",
@@ -270,12 +269,12 @@ fn read_total(path: &Path) -> anyhow::Result<u64> {
     Ok(total)
 }
 
-/// Builds a valgrind command with a clean environment, for reproducible counts.
-pub fn valgrind(tool: &str) -> tokio::process::Command {
+/// Builds a callgrind command with a clean environment, for reproducible counts.
+fn callgrind() -> tokio::process::Command {
     let mut command = tokio::process::Command::new("valgrind");
     command.env_clear();
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    command.arg(format!("--tool={tool}"));
+    command.arg("--tool=callgrind");
     command
 }
 
@@ -283,7 +282,7 @@ pub fn valgrind(tool: &str) -> tokio::process::Command {
 ///
 /// # Errors
 /// The process fails to start or exits with an error.
-pub async fn run_subprocess(
+async fn run_subprocess(
     mut command: tokio::process::Command,
 ) -> anyhow::Result<std::process::Output> {
     let name = command.as_std().get_program().display().to_string();

@@ -12,7 +12,7 @@ use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use tokio::time::Instant;
 
 use super::BenchContext;
-use super::footprint::start::launch;
+use super::restart::launch;
 use super::visitor::start_chat_request;
 use crate::cluster::{BenchCluster, connect};
 use crate::report::{GoalResult, Section, Table, figure, median};

@@ -1,6 +1,5 @@
 //! The benchmarks.
 
-pub mod bots;
 pub mod browsers;
 pub mod chats;
 pub mod contacts;
@@ -8,15 +7,13 @@ pub mod cost;
 pub mod decision;
 pub mod durable;
 pub mod fair;
-pub mod floor;
-pub mod footprint;
 pub mod growth;
 pub mod messages;
 pub mod overload;
-pub mod planet;
 pub mod regions;
+pub mod restart;
 pub mod scale;
-pub mod sun;
+pub mod streams;
 pub mod visitor;
 pub mod visits;
 
@@ -38,8 +35,6 @@ pub struct BenchContext {
     pub before: Option<PathBuf>,
     /// Path of the command line.
     pub cli: PathBuf,
-    /// Path of the follow-the-sun simulator.
-    pub sun: PathBuf,
     /// Path of this binary.
     pub own: PathBuf,
     /// Data directory, on a disk.
@@ -128,22 +123,14 @@ pub enum Benchmark {
     Fair,
     /// Durable write throughput, compared with etcd.
     Durable,
-    /// Message throughput and cost, beside routing.
-    Messages,
-    /// Message latency while turns hang on a dead bot.
-    Bots,
-    /// Single-client latency, compared with etcd and with the floor for a replicated log.
-    Floor,
     /// Behaviour under overload.
     Overload,
     /// Scaling with clients, nodes, agents and message size.
     Scale,
-    /// Cross-region commit latency and follow-the-sun leadership.
-    Planet,
     /// Cost of one routing decision.
     Decision,
-    /// Memory, disk usage and restart time.
-    Footprint,
+    /// Memory of an idle agent stream.
+    Streams,
     /// Start after SIGKILL with many open chats.
     Restart,
     /// Start, snapshot and copy times with many closed chats.
@@ -166,14 +153,10 @@ impl Benchmark {
             Self::Cost => "processor time of a chat and a message",
             Self::Fair => "a message with a reader, compared with a watched etcd put",
             Self::Durable => "durable write throughput, compared with etcd",
-            Self::Messages => "message throughput and cost, beside routing",
-            Self::Bots => "messages beside a dead bot",
-            Self::Floor => "single-client latency, compared with etcd and the floor",
             Self::Overload => "behaviour under overload",
             Self::Scale => "scaling with clients, nodes, agents and message size",
-            Self::Planet => "cross-region commit latency",
             Self::Decision => "routing decision cost",
-            Self::Footprint => "memory, disk usage and restart time",
+            Self::Streams => "memory of idle streams",
             Self::Restart => "start after SIGKILL with open chats",
             Self::Growth => "growth with closed chats",
             Self::Contacts => "growth with contacts",
@@ -184,7 +167,6 @@ impl Benchmark {
     pub fn list_programs(self, bench: &BenchContext) -> Vec<&Path> {
         match self {
             Self::Browsers => vec![bench.node.as_path(), bench.cli.as_path()],
-            Self::Planet => vec![bench.node.as_path(), bench.sun.as_path()],
             Self::Decision => Vec::new(),
             _ => vec![bench.node.as_path()],
         }
@@ -201,15 +183,11 @@ impl Benchmark {
             Self::Cost => cost::measure_cost(bench).await,
             Self::Fair => fair::compare_with_etcd(bench).await,
             Self::Durable => durable::measure_throughput(bench).await,
-            Self::Messages => messages::measure_messages(bench).await,
-            Self::Bots => bots::measure_dead_bot(bench).await,
-            Self::Floor => floor::measure_floor(bench).await,
             Self::Overload => overload::measure_overload(bench).await,
             Self::Scale => scale::measure_scaling(bench).await,
-            Self::Planet => planet::measure_cross_region(bench).await,
             Self::Decision => decision::measure_decisions(bench).await,
-            Self::Footprint => footprint::measure_footprint(bench).await,
-            Self::Restart => footprint::start::measure_open_chats(bench).await,
+            Self::Streams => streams::measure_idle_streams(bench).await,
+            Self::Restart => restart::measure_open_chats(bench).await,
             Self::Growth => growth::measure_growth(bench).await,
             Self::Contacts => contacts::measure_contacts(bench).await,
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use meridian_local_cluster::{Distance, NodePlacement};
@@ -13,7 +13,6 @@ use tokio::time::sleep;
 
 use super::chats::{ChatEndNotifier, start_agents};
 use super::messages::{CAPACITY, MessageClient, pace_clients};
-use super::planet::move_leader;
 use super::visits::{VisitResult, add_widget, play_visit};
 use crate::clients::{OperationStats, closed_loop};
 use crate::cluster::BenchCluster;
@@ -37,6 +36,8 @@ const OPENING_MAX: usize = 16;
 const VISITORS: usize = 6;
 /// Time between the arrivals of these visitors.
 const VISITOR_GAP: Duration = Duration::from_millis(130);
+/// Timeout for a leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum median delivery time beyond the network's delay, in ms.
 const GOAL_MS: f64 = 20.0;
 /// Minimum share of the offered messages that are delivered.
@@ -184,6 +185,29 @@ async fn start_cluster(bench: &BenchContext) -> anyhow::Result<BenchCluster> {
     admin.pin_leader(pin).await?;
     move_leader(&mut cluster, LEADER).await?;
     Ok(cluster)
+}
+
+/// Transfers leadership to a node and waits until all nodes agree.
+async fn move_leader(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
+    let what = format!("leadership in {}", REGIONS[leader]);
+    let transferred = cluster
+        .nodes
+        .wait_until(&what, TRANSFER_TIMEOUT, async |nodes| {
+            let mut admin = AdminServiceClient::new(nodes[leader].channel(0));
+            let node_id = nodes[leader].id;
+            let transfer = admin.transfer_leader(api::TransferLeaderRequest { node_id });
+            transfer
+                .await
+                .map_err(|status| status.message().to_owned())?;
+            for node in nodes {
+                let reported = node.status().await?.leader_id;
+                if reported != node_id {
+                    return Err(format!("node {} reports {reported} as leader", node.id));
+                }
+            }
+            Ok(())
+        });
+    transferred.await.context("cannot transfer leadership")
 }
 
 async fn play_visits(cluster: &BenchCluster) -> anyhow::Result<Vec<VisitResult>> {

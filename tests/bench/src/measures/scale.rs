@@ -88,7 +88,6 @@ pub async fn measure_scaling(bench: &BenchContext) -> anyhow::Result<Section> {
             section.curves.push(Curves {
                 title: title.to_owned(),
                 across: parameter.to_owned(),
-                log: false,
                 lines: vec![(line.to_owned(), points)],
             });
         }

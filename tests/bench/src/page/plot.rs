@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::prelude::*;
 
 const SIZE: (u32, u32) = (960, 300);
@@ -15,15 +14,13 @@ const COLOURS: [RGBColor; 6] = [
     RGBColor(204, 121, 167),
     RGBColor(86, 180, 233),
 ];
-/// The lower bound of a logarithmic scale.
-const LOG_SCALE_MIN: f64 = 0.1;
+/// The ratio of the axis height to the highest point, which leaves room for the legend.
+const HEADROOM: f64 = 1.3;
 
 /// A line chart.
 pub struct Plot {
     /// The title.
     pub title: String,
-    /// The scale of the y axis.
-    pub scale: Scale,
     /// Formats a label of the x axis.
     pub x_label: Box<dyn Fn(f64) -> String>,
     /// The lines.
@@ -38,29 +35,6 @@ pub struct PlotLine {
     pub points: Vec<(f64, f64)>,
 }
 
-/// The scale of a y axis. A logarithmic scale omits values near zero.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Scale {
-    /// Linear, starting at 0.
-    Linear,
-    /// Logarithmic.
-    Log,
-}
-
-impl Scale {
-    /// Returns the ratio of the axis height to the highest point, which leaves room for the legend.
-    fn headroom(self) -> f64 {
-        match self {
-            Self::Linear => 1.3,
-            Self::Log => 10.0,
-        }
-    }
-
-    fn can_show(self, value: f64) -> bool {
-        self == Self::Linear || value >= LOG_SCALE_MIN
-    }
-}
-
 impl Plot {
     /// Renders the plot as SVG.
     ///
@@ -69,19 +43,16 @@ impl Plot {
     pub fn render_svg(&self) -> anyhow::Result<String> {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         let right = points().map(|p| p.0).fold(1.0, f64::max);
-        let top = points().map(|p| p.1).fold(1.0, f64::max) * self.scale.headroom();
-        let drawn = match self.scale {
-            Scale::Linear => self.draw_lines(0.0..right, 0.0..top),
-            Scale::Log => self.draw_lines(0.0..right, (LOG_SCALE_MIN..top).log_scale()),
-        };
+        let top = points().map(|p| p.1).fold(1.0, f64::max) * HEADROOM;
+        let drawn = self.draw_lines(0.0..right, 0.0..top);
         drawn.map_err(|error| anyhow::anyhow!("the plot cannot be drawn: {error}"))
     }
 
-    fn draw_lines<Y>(&self, across: Range<f64>, up: Y) -> Result<String, Box<dyn std::error::Error>>
-    where
-        Y: AsRangedCoord<Value = f64>,
-        Y::CoordDescType: ValueFormatter<f64>,
-    {
+    fn draw_lines(
+        &self,
+        across: Range<f64>,
+        up: Range<f64>,
+    ) -> Result<String, Box<dyn std::error::Error>> {
         let mut svg = String::new();
         {
             let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
@@ -103,7 +74,6 @@ impl Plot {
                 .draw()?;
             for (line, colour) in self.lines.iter().zip(COLOURS.iter().cycle()) {
                 let points = line.points.iter().copied();
-                let points = points.filter(|(_, y)| self.scale.can_show(*y));
                 chart
                     .draw_series(LineSeries::new(points, colour.stroke_width(2)))?
                     .label(&line.name)

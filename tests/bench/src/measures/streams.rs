@@ -12,15 +12,11 @@ use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::FootprintResult;
 use crate::cluster::{BenchCluster, agent_id, connect};
 use crate::machine::resident_mib;
 use crate::measures::BenchContext;
-use crate::report::{GoalResult, Table, figure};
+use crate::report::{GoalResult, Section, Table, figure};
 
-/// Method description for the report.
-pub const HOW: &str = "Streams: growth of a single node's resident memory with idle agent streams, including \
-     session state and RocksDB buffers.";
 /// Streams per shared connection.
 const STREAMS_PER_CONNECTION: usize = 100;
 /// Streams opened before the baseline measurement. They stay open.
@@ -37,7 +33,10 @@ struct IdleStream {
 }
 
 /// Measures idle streams on shared and on dedicated connections.
-pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
+///
+/// # Errors
+/// The node does not start, or a stream does not open.
+pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<Section> {
     let streams = bench.either(1_000, 10_000);
     let connections = bench.either(200, 2_000);
     let mut table = Table::new(
@@ -72,7 +71,15 @@ pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<Footpr
             ));
         }
     }
-    Ok((table, reaches))
+    Ok(Section {
+        title: "Idle streams".to_owned(),
+        how: "Growth of a single node's resident memory with idle agent streams, including \
+              session state and RocksDB buffers."
+            .to_owned(),
+        tables: vec![table],
+        reaches,
+        ..Default::default()
+    })
 }
 
 /// Returns the node's resident memory before and after opening the streams, in MiB.
