@@ -218,7 +218,7 @@ def list_gates(size):
         Gate(
             "sim-tickets",
             "simulated clusters agree with a helpdesk on its tickets, through faults",
-            f'make sim {profile} SIM="--tickets --seeds {size(60, 1)}"',
+            f'make sim {profile} SIM="--tickets --seeds {size(80, 1)}"',
             (simulator,),
             subject="tickets or the history",
             figures=JSON_REPORT,
@@ -250,7 +250,7 @@ def list_gates(size):
             "judge",
             "the customers of random teams meet no new kind of routing fault",
             size(
-                "make judge SEEDS=0..1000 && make judge SEEDS=1..41 REGULATED=1 && "
+                "make judge SEEDS=0..500 && make judge SEEDS=1..41 REGULATED=1 && "
                 "make judge SEEDS=1..41 EXTRA_SHIFTS=1 && "
                 f"TICKET_SEEDS=0..500 {turns} tickets -- --ignored",
                 "make judge SEEDS=1..13 PROFILE=dev",

@@ -206,7 +206,7 @@ fn play_batch(seeds: Range<u64>, temper: Temper) -> Vec<Run> {
 }
 
 /// Maps items on all processors, and keeps their order.
-fn map_in_parallel<T: Send, R: Send>(items: Vec<T>, map: impl Fn(T) -> R + Sync) -> Vec<R> {
+pub fn map_in_parallel<T: Send, R: Send>(items: Vec<T>, map: impl Fn(T) -> R + Sync) -> Vec<R> {
     let pending = Mutex::new(items.into_iter().enumerate());
     let results = Mutex::new(Vec::new());
     let take = || pending.lock().expect("no holder panics").next();

@@ -9,6 +9,7 @@ use std::ops::Range;
 use self::helpdesk::{TicketRecord, TicketWeek};
 use crate::hours::format_moment;
 use crate::judge::verdict::Breach;
+use crate::routing::map_in_parallel;
 
 const SEEDS: Range<u64> = 0..6;
 
@@ -25,6 +26,15 @@ const SITUATIONS: &[&str] = &[
     "the backend was down beyond its grace period",
 ];
 
+/// The verdict on one organisation's week.
+struct TicketRun {
+    tickets: usize,
+    statements: usize,
+    situations: BTreeSet<String>,
+    /// The kind and the story of each breach.
+    breaches: Vec<(String, String)>,
+}
+
 #[test]
 #[ignore = "slow"]
 fn slow_the_tickets_of_a_helpdesk_have_no_breach() {
@@ -34,17 +44,14 @@ fn slow_the_tickets_of_a_helpdesk_have_no_breach() {
     let mut kinds: BTreeMap<String, (usize, String)> = BTreeMap::new();
 
     let seeds = list_seeds();
-    for seed in seeds.clone() {
-        let week = TicketWeek::play(seed);
-        for breach in &week.judge.verdict.breaches {
-            let first = || (0, tell_story(seed, &week, breach));
-            kinds.entry(breach.kind.clone()).or_insert_with(first).0 += 1;
+    for run in map_in_parallel(seeds.clone().collect(), play_seed) {
+        for (kind, story) in run.breaches {
+            kinds.entry(kind).or_insert((0, story)).0 += 1;
         }
 
-        let lines = week.script.iter();
-        statements += lines.filter(|act| act.line.starts_with("put ")).count();
-        tickets += week.tickets.len();
-        situations.extend(week.judge.verdict.situations);
+        statements += run.statements;
+        tickets += run.tickets;
+        situations.extend(run.situations);
     }
 
     println!("The seeds {seeds:?} gave {tickets} tickets and {statements} statements.");
@@ -54,6 +61,20 @@ fn slow_the_tickets_of_a_helpdesk_have_no_breach() {
     assert!(kinds.is_empty(), "{:?}", kinds.keys());
     for situation in SITUATIONS {
         assert!(situations.contains(*situation), "never saw: {situation}");
+    }
+}
+
+fn play_seed(seed: u64) -> TicketRun {
+    let week = TicketWeek::play(seed);
+    let breaches = week.judge.verdict.breaches.iter();
+    let breaches = breaches.map(|breach| (breach.kind.clone(), tell_story(seed, &week, breach)));
+    let lines = week.script.iter();
+
+    TicketRun {
+        tickets: week.tickets.len(),
+        statements: lines.filter(|act| act.line.starts_with("put ")).count(),
+        breaches: breaches.collect(),
+        situations: week.judge.verdict.situations,
     }
 }
 
