@@ -2,10 +2,12 @@
 
 libfaketime moves the nodes' wall clocks, and leaves their monotonic clocks alone. Work that the
 cluster's time schedules thus runs as in production. Two flags shorten the timers that it does not.
+
+All these days lie in the past. A node dates a backup by the earlier of the cluster's time and the
+file's own, which is real. In the future, it would thus thin the backups by the real days.
 """
 
 import collections
-import contextlib
 import json
 import os
 import pathlib
@@ -31,11 +33,10 @@ from cluster import (
 )
 
 DAY_S = 86_400
+DAYS = 60
 # The clocks begin at this time of day, so that no run reaches a midnight by itself.
 MORNING_S = 3_600
 FAKETIME = pathlib.Path(f"/usr/lib/{platform.machine()}-linux-gnu/faketime/libfaketimeMT.so.1")
-# A leader follows a jump of the clocks after half a minute. Shorter days need a new leader.
-STEADY_DAY_S_MIN = 45
 RESTORED_NODE = 4
 SUPPORT_ADDRESS = "help@example.com"
 # The limit of `BACKUP_DAYS` in the core.
@@ -75,7 +76,8 @@ class SoakCluster(Cluster):
         self.mail = MailServer(self)
         # The clocks show this day. The cluster's time has reached `confirmed_day`.
         self.day = self.confirmed_day = 0
-        self.first_midnight = (int(time.time()) // DAY_S + 1) * DAY_S
+        # The final checks take one more day, which must be over too.
+        self.first_midnight = (int(time.time()) // DAY_S - DAYS - 2) * DAY_S
         self.first_offset_s = self.first_midnight + MORNING_S - int(time.time())
         self.operator_key = None
 
@@ -94,15 +96,8 @@ class SoakCluster(Cluster):
     def write_clock(self):
         # A node must never read a partial file.
         draft = self.directory / "clock.new"
-        draft.write_text(f"+{self.first_offset_s + self.day * DAY_S}\n")
+        draft.write_text(f"{self.first_offset_s + self.day * DAY_S:+}\n")
         draft.rename(self.directory / "clock")
-
-    def age_backups(self):
-        """Makes each backup a day older. Nodes expire backups by the store's own, real clock."""
-        for file in (self.directory / "backups").glob("*"):
-            with contextlib.suppress(FileNotFoundError):
-                written = file.stat().st_mtime - DAY_S
-                os.utime(file, (written, written))
 
     def set_up(self, configuration):
         """Creates the first key while no key is needed, and restarts with all features."""
@@ -157,11 +152,10 @@ class SoakCluster(Cluster):
         runs = {node: self.count_archive_runs(node) for node in NODES}
         self.day += 1
         self.write_clock()
-        self.age_backups()
 
-        if self.day_s < STEADY_DAY_S_MIN:
-            successor = self.list_by_role()[0] % len(NODES) + 1
-            wait_for(f"node {successor} leads", lambda: self.try_transfer(successor))
+        # Only a new leader follows a jump of the clocks at once.
+        successor = self.list_by_role()[0] % len(NODES) + 1
+        wait_for(f"node {successor} leads", lambda: self.try_transfer(successor))
         for node in NODES:
             wait_for(
                 f"node {node} completes the archive run of day {self.day}",
@@ -209,9 +203,7 @@ class SoakCluster(Cluster):
         backups = []
         for backup in json.loads(output):
             require(backup["kind"] == "scheduled", f"a backup is incomplete: {backup}")
-            # The name has the cluster's time, while `takenAt` follows the store's clock.
-            named = re.search(r"\d{8}T\d{6}Z", pathlib.Path(backup["file"]).name)[0]
-            backups.append((self.parse_day(named), int(backup["logIndex"])))
+            backups.append((self.parse_day(backup["takenAt"]), int(backup["logIndex"])))
         return sorted(backups)
 
     def restore_backup(self):

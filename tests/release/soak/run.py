@@ -21,10 +21,9 @@ import client
 from books import check_chats
 from cluster import NODES, Failure, enable_loopback, require, wait_for
 from levels import Tolerance, measure_trend
-from nodes import BACKUP_DAYS, RESTORED_NODE, SoakCluster
+from nodes import BACKUP_DAYS, DAYS, RESTORED_NODE, SoakCluster
 from people import AGENTS, CONFIGURATION, Traffic
 
-DAYS = 60
 VISITS_AT_ONCE = 12
 # Each chat is checked once at this age in days, when only the archive has it.
 CHECK_AGE_DAYS = 3
@@ -129,6 +128,8 @@ def play_day(cluster, traffic, visits):
 
     require(not traffic.failures, f"streams failed: {traffic.failures}")
     time.sleep(max(0, began + cluster.day_s - time.monotonic()))
+    # The schedule's pauses take real time, so a day must not end before one is over.
+    wait_for(f"day {cluster.day} has a backup", lambda: cluster.day in list_backup_days(cluster))
 
 
 def begin_next_day(cluster, traffic):
@@ -141,14 +142,23 @@ def begin_next_day(cluster, traffic):
         traffic.counts["chats read from the archive"] += check_chats(reader, chats, day)[0]
 
 
-def wait_for_backup(cluster, index):
-    """Returns the days of all backups, once the newest has the log through `index`."""
+def list_backup_days(cluster):
+    return {day for day, _ in cluster.list_backups()}
 
-    def list_days():
-        backups = cluster.list_backups()
-        return backups and backups[-1][1] >= index and {day for day, _ in backups}
 
-    return wait_for(f"a scheduled backup has log entry {index}", list_days)
+def check_backups(cluster, index):
+    """Requires a backup with the log through `index`, and one of each day that has not expired."""
+    wait_for(
+        f"a scheduled backup has log entry {index}",
+        lambda: any(last_index >= index for _, last_index in cluster.list_backups()),
+    )
+
+    kept = range(cluster.day - BACKUP_DAYS + 1, cluster.day + 1)
+    wait_for("old backups expire", lambda: min(list_backup_days(cluster)) >= kept[0])
+
+    missing = set(kept) - list_backup_days(cluster)
+    require(not missing, f"the store has no backup of the days {sorted(missing)}")
+    print(f"the store has a backup of each day from {kept[0]} to {kept[-1]}, and no older one")
 
 
 def check_emails(cluster, traffic):
@@ -188,10 +198,7 @@ def check_end(cluster, traffic):
 
     index = cluster.compare_hashes()
     print(f"the state hashes agreed on each day, and at the last log entry, {index}")
-    days = wait_for_backup(cluster, index)
-    print(f"the store has backups of {len(days)} days, from day {min(days)} to day {max(days)}")
-    require(min(days) >= cluster.day - BACKUP_DAYS - 1, "old backups have not expired")
-    require(len(days) >= BACKUP_DAYS - 1, "the backups of some days are missing")
+    check_backups(cluster, index)
 
 
 def check_logs(cluster):
@@ -246,6 +253,9 @@ def print_counts(cluster, traffic):
         "files": sum(len(chat.file_digests) for chat in traffic.chats),
         **traffic.counts,
         "Raft terms": int(cluster.read_status()["term"]),
+        "of them because a leader's clock had not jumped with the others": sum(
+            cluster.read_log(node).count('reason="clock"') for node in NODES
+        ),
         "archive runs on each node": min(map(cluster.count_archive_runs, NODES)),
     }
     for (call, status), count in client.retries.items():
@@ -289,7 +299,7 @@ def main():
         "programs", type=pathlib.Path, help="directory of meridian and meridian-node"
     )
     parser.add_argument("out", type=pathlib.Path, help="directory for data, logs and samples.csv")
-    parser.add_argument("--minutes", type=int, default=60, help="least real time")
+    parser.add_argument("--minutes", type=int, default=20, help="least real time")
     parser.add_argument(
         "--visits", type=int, default=140, help="customers per day; a multiple of 14"
     )
