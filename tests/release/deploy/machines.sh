@@ -12,7 +12,7 @@ dir="$packages/$scenario"
 mount -t tmpfs tmpfs /run
 # Use one cgroup hierarchy, with a child group for each machine.
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
-branch="/sys/fs/cgroup/$(basename "$packages")"
+branch="/sys/fs/cgroup/$(basename "$packages")-$scenario"
 mkdir "$branch"
 stop_machines() {
   # Keep the shell from reporting each killed job.

@@ -18,12 +18,10 @@ trap 'rm -rf --one-file-system "$dir"' EXIT
 
 # The images stay out of the machine's own store.
 printf '[storage]\ndriver = "vfs"\ngraphroot = "%s"\nrunroot = "%s"\n' "$dir/store" "$dir/run" >"$dir/storage.conf"
-build_image() { # PROGRAMS CHART FILE
-  local tag
-  tag="$(sed -n 's/^appVersion: //p' "$2/Chart.yaml")"
-  echo "kubernetes: building the image meridian:$tag"
+build_image() { # PROGRAMS TAG FILE
+  echo "kubernetes: building the image meridian:$2"
   CONTAINERS_STORAGE_CONF="$dir/storage.conf" MERIDIAN_BUILD_WITH=podman MERIDIAN_BIN="$1" \
-    bash deploy/container/build.sh "localhost/meridian:$tag" "$3" &>"$dir/build.log" || {
+    bash deploy/container/build.sh "localhost/meridian:$2" "$3" &>"$dir/build.log" || {
     cat "$dir/build.log" >&2
     exit 1
   }
@@ -37,12 +35,12 @@ test_upgrade() {
   . tests/release/upgrade/releases.sh
   find_old_programs $LAST_RELEASE
   git archive $LAST_RELEASE deploy/helm/meridian | tar --extract --directory "$dir" --strip-components 2
-  build_image "$MERIDIAN_OLD_BIN" "$dir/meridian" "$dir/old.tar"
+  build_image "$MERIDIAN_OLD_BIN" last "$dir/old.tar"
 
   bash tests/release/deploy/kubelet.sh python3 -B -u tests/release/upgrade/in_kubernetes.py "$MERIDIAN_OLD_BIN" "$dir"
 }
 
-build_image "$MERIDIAN_BIN" deploy/helm/meridian "$dir/new.tar"
+build_image "$MERIDIAN_BIN" "$(sed -n 's/^appVersion: //p' deploy/helm/meridian/Chart.yaml)" "$dir/new.tar"
 for scenario in ${*:-disasters upgrade}; do
   "test_$scenario"
 done

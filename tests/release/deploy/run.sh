@@ -4,9 +4,9 @@
 # the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
 # MERIDIAN_NEXT_BIN, which have ../upgrade/next.patch, or else to the same ones. Needs root.
 # SUITE names a newer Debian for the machines, such as trixie.
-# The scenarios are single, regions, routing, manual and containers. By default all run. One more
-# runs only by name: last-release starts with that release's package, from MERIDIAN_OLD_BIN or a new
-# build.
+# The scenarios are regions, single, containers, routing and manual. By default all run, two at a
+# time. One more runs only by name: last-release starts with that release's package, from
+# MERIDIAN_OLD_BIN or a new build.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/common.sh"
 cd "$ROOT"
@@ -47,12 +47,23 @@ share_libraries() { # PROGRAMS
 PATH="$dir/bin:$PATH"
 share_libraries "${MERIDIAN_BIN:-$TARGET/release}"
 
+# Repackages a build with an older version number.
+repack_as_older() { # PACKAGE DIRECTORY
+  dpkg-deb --raw-extract "$1" "$2.files"
+  # Identical binaries would need no restart.
+  printf '\0' >>"$2.files/usr/bin/meridian-node"
+  sed -i 's/^Version: .*/&~older/' "$2.files/DEBIAN/control"
+  dpkg-deb --root-owner-group -Zzstd --build "$2.files" "$2"
+}
+
 if [[ " $* " == *" last-release "* ]]; then
   . tests/release/upgrade/releases.sh
   find_old_programs $LAST_RELEASE
   share_libraries "$MERIDIAN_OLD_BIN"
   git archive --prefix sources/ $LAST_RELEASE | tar --extract --directory "$dir"
-  MERIDIAN_BIN="$MERIDIAN_OLD_BIN" bash "$dir/sources/deploy/deb/build.sh" "$dir/released"
+  MERIDIAN_BIN="$MERIDIAN_OLD_BIN" bash "$dir/sources/deploy/deb/build.sh" "$dir/last"
+  # Until the next release, this build has the same version number.
+  repack_as_older "$dir"/last/*.deb "$dir/released"
 fi
 
 bash deploy/deb/build.sh "$dir/new/first"
@@ -61,28 +72,30 @@ if [ -n "${MERIDIAN_NEXT_BIN:-}" ]; then
 else
   cp "$dir"/new/first/*.deb "$dir/new"
 fi
-# Repackage the first build with an older version number.
-dpkg-deb --raw-extract "$dir"/new/first/*.deb "$dir/older"
-# Identical binaries would need no restart.
-printf '\0' >>"$dir/older/usr/bin/meridian-node"
-sed -i 's/^Version: .*/&~older/' "$dir/older/DEBIAN/control"
-dpkg-deb --root-owner-group -Zzstd --build "$dir/older" "$dir/old"
+repack_as_older "$dir"/new/first/*.deb "$dir/old"
 
-# Runs a script in new namespaces. All processes in them exit with this one.
-run_isolated() { # COMMAND...
-  unshare --net --mount --pid --fork --kill-child --mount-proc bash "$@" || {
-    trap - EXIT
-    echo "test-deploy: failed; the machine logs are in $dir" >&2
-    exit 1
-  }
+# Runs a scenario in new namespaces, and then prints its output. All its processes exit with it.
+run_scenario() { # SCENARIO
+  local command=(tests/release/deploy/machines.sh "$clean" "$dir" "$1") result=passed
+  [ "$1" != containers ] || command=(tests/release/deploy/containers.sh "$dir/containers")
+
+  mkdir "$dir/$1"
+  echo "== $1 begins; its output goes to $dir/$1.log"
+  unshare --net --mount --pid --fork --kill-child --mount-proc bash "${command[@]}" \
+    &>"$dir/$1.log" </dev/null || result=failed
+
+  flock "$dir" cat "$dir/$1.log"
+  echo "test-deploy: $1 $result after $SECONDS s"
+  # With this code, xargs starts no further scenario.
+  [ $result = passed ] || return 255
+  rm -rf --one-file-system "${dir:?}/$1"
 }
-for scenario in ${*:-single regions routing manual containers}; do
-  mkdir "$dir/$scenario"
-  if [ "$scenario" = containers ]; then
-    run_isolated tests/release/deploy/containers.sh "$dir/containers"
-  else
-    run_isolated tests/release/deploy/machines.sh "$clean" "$dir" "$scenario"
-  fi
-  rm -rf --one-file-system "${dir:?}/$scenario"
-  echo "test-deploy: $scenario passed"
-done
+
+# A scenario mostly waits for its machines. The longest come first, so that both lanes end together.
+export -f run_scenario
+export clean dir
+xargs -n 1 -P 2 bash -c 'run_scenario "$1"' scenario <<<"${*:-regions single containers routing manual}" || {
+  trap - EXIT
+  echo "test-deploy: failed; the machine logs are in $dir" >&2
+  exit 1
+}

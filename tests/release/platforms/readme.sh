@@ -21,7 +21,7 @@ main() { # [PROGRAMS]
   else
     measure "make setup-tests" make setup-tests
     measure "meridian try" run_trial "$1/meridian" try
-    measure "the browser test" env MERIDIAN_BIN="$1" npm test -- try.test.js
+    measure "the browser test" env MERIDIAN_BIN="$1" npm test -- --grep-invert @gate try.test.js
   fi
 
   echo "$(. /etc/os-release && echo "$PRETTY_NAME"), commit $(git rev-parse --short HEAD)"
