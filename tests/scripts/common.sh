@@ -64,6 +64,11 @@ try_install_from_conda() { # DIRECTORY PACKAGE
   return 1
 }
 
+# Prints the mirror from which this machine takes Debian's packages, if it has one.
+find_debian_mirror() {
+  ! has_command apt-get || apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
+}
+
 # Bootstraps a minimal Debian from this machine's mirror, once. Needs root.
 make_clean_debian() { # SUITE DIRECTORY PACKAGE,...
   mkdir -p "$TOOLS" "$TARGET/tmp"
@@ -72,7 +77,7 @@ make_clean_debian() { # SUITE DIRECTORY PACKAGE,...
   echo "setup: making a clean $1 in $2" >&2
   local mirror log="$TARGET/tmp/debootstrap.log"
   # Without one, debootstrap takes its default.
-  mirror="$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)"
+  mirror="$(find_debian_mirror)"
   rm -rf "$2.new"
   debootstrap --variant=minbase --include="$3" "$1" "$2.new" ${mirror:+"$mirror"} >"$log" || {
     tail -n 5 "$log" >&2

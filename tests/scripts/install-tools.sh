@@ -45,44 +45,54 @@ install_namespaces() {
   install_packages "${packages[@]}"
 }
 
-# Installs nextest if a conda client is present. The tests also run without it.
+# Installs nextest, which runs the Rust tests. It only starts them, so it needs no optimisation.
 install_nextest() {
-  has_command cargo-nextest || try_install_from_conda "$TOOLS/nextest" cargo-nextest || true
+  has_command cargo-nextest || [ -x "$TOOLS/nextest/bin/cargo-nextest" ] && return
+  try_install_from_conda "$TOOLS/nextest" cargo-nextest && return
+
+  echo "setup: compiling nextest into $TOOLS/nextest. With micromamba or conda, it is downloaded."
+  CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$TOOLS/nextest" cargo-nextest
 }
 
-# Unpacks Prometheus and promtool from Debian's packages, for the tests of deploy/observe.
+# Unpacks Prometheus 3 and promtool, for the tests of deploy/observe. Version 2 would hide faults,
+# because it guesses what a node does not say.
 install_prometheus() (
-  local tools="$TOOLS/prometheus"
-  [ -x "$tools/usr/bin/promtool" ] && return
-  if has_command prometheus && has_command promtool; then
+  local tools="$TOOLS/prometheus" suite=forky
+  is_prometheus_3 "$tools/usr/bin/prometheus" && return
+  if is_prometheus_3 prometheus && has_command promtool; then
     mkdir -p "$tools/usr/bin"
     ln -sf "$(command -v prometheus)" "$(command -v promtool)" "$tools/usr/bin"
     return
   fi
-  has_command apt-get || {
-    echo "setup: put prometheus and promtool on the PATH" >&2
+  # The package lists may be missing.
+  [ -n "$(find_debian_mirror)" ] || { has_command apt-get && run_as_root apt-get update -qq; } || true
+  [ -n "$(find_debian_mirror)" ] || {
+    echo "setup: put prometheus and promtool of version 3 on the PATH" >&2
     exit 1
   }
 
-  echo "setup: unpacking Prometheus into $tools"
+  # Debian 12 and 13 have version 2. A private list of packages leaves the system's as it is.
+  echo "setup: unpacking Prometheus from Debian $suite into $tools"
   download="$(mktemp -d)"
   trap 'rm -rf "$download"' EXIT
   cd "$download"
-  # The package lists may be stale or missing.
-  apt-get download prometheus &>/dev/null || {
-    run_as_root apt-get update -qq || echo "setup: as root, run: apt-get update" >&2
-    apt-get download prometheus >/dev/null
-  }
+  mkdir -p lists/partial
+  echo "deb [target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" \
+    "$(find_debian_mirror) $suite main" >sources.list
+  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$PWD/sources.list" -o Dir::Etc::SourceParts=-
+    -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD" -o "APT::Sandbox::User=$(id -un)")
+  "${apt[@]}" update
+  "${apt[@]}" download prometheus promtool
   dpkg-deb --extract prometheus_*.deb unpacked
-  # Since Debian 13, promtool has a package of its own.
-  if [ ! -x unpacked/usr/bin/promtool ]; then
-    apt-get download promtool >/dev/null
-    dpkg-deb --extract promtool_*.deb unpacked
-  fi
+  dpkg-deb --extract promtool_*.deb unpacked
 
   # Move the complete directory, so that a partial installation is never visible.
   rm -rf "$tools" && mkdir -p "$TOOLS" && mv unpacked "$tools"
 )
+
+is_prometheus_3() { # PROGRAM
+  [[ "$("$1" --version 2>/dev/null)" == "prometheus, version 3."* ]]
+}
 
 # Installs the pinned dependencies of cli/python and docs/guides/clients, and the OpenAPI validator.
 install_clients() {
@@ -305,6 +315,16 @@ install_schemathesis() {
 # Installs the linter and formatter for Python.
 install_ruff() {
   install_from_pip ruff ruff==0.17.9
+}
+
+# Installs the type checker for Python.
+install_mypy() {
+  install_from_pip mypy mypy==2.5.0
+}
+
+# Installs the linter for shell scripts.
+install_shellcheck() {
+  has_command shellcheck || install_packages shellcheck
 }
 
 install_from_pip() { # NAME PACKAGE...

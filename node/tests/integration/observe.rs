@@ -250,6 +250,11 @@ async fn exports_the_metrics_that_dashboards_use() {
             .starts_with("HTTP/1.1 200")
     );
     let page = fixture.http_get("/metrics").await;
+    let format = "\r\ncontent-type: text/plain; version=0.0.4; charset=utf-8\r\n";
+    assert!(
+        page.contains(format),
+        "Prometheus 3 needs the format: {page}"
+    );
     // Every series has labels that identify the node.
     let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="r1"}"#;
     for line in [

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use crate::backup::schedule::BackupSchedule;
 use axum::Router;
-use axum::http::{StatusCode, Uri};
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -23,7 +24,7 @@ use meridian_telemetry::traces::{self, Telemetry};
 use opentelemetry::metrics::{Meter, MeterProvider as _};
 use opentelemetry::{Key, KeyValue};
 use opentelemetry_sdk::metrics::SdkMeterProvider;
-use prometheus::{Encoder as _, Registry, TextEncoder};
+use prometheus::{Registry, TEXT_FORMAT, TextEncoder};
 use tokio::sync::Mutex;
 
 mod customers;
@@ -222,10 +223,11 @@ fn register_store_lag(meter: &Meter, driver: &Arc<Driver>, reporting: Arc<Report
     });
 }
 
-fn scrape(registry: &Registry) -> Result<Vec<u8>, StatusCode> {
-    let mut page = Vec::new();
-    let encoded = TextEncoder::new().encode(&registry.gather(), &mut page);
-    encoded
-        .map(|()| page)
-        .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+/// Returns the page of metrics. Prometheus 3 rejects a page that does not name its format.
+fn scrape(registry: &Registry) -> Result<Response, StatusCode> {
+    let page = TextEncoder::new().encode_to_string(&registry.gather());
+    let page = page.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
+
+    let content_type = format!("{TEXT_FORMAT}; charset=utf-8");
+    Ok(([(header::CONTENT_TYPE, content_type)], page).into_response())
 }
