@@ -26,4 +26,3 @@ pub mod runtime;
 mod small_cluster;
 pub mod snapshot_crash;
 pub mod succession;
-pub mod sun;

@@ -1,18 +1,19 @@
 //! Scripted scenarios on three simulated nodes, one per region.
 //!
-//! The tests of the `sim` and `sun` programs share this test program, which saves a link.
+//! The tests of the `sim` program share this test program, which saves a link.
 
 mod conversation;
+mod distance;
 mod divergence;
 mod forgotten;
 mod half_failures;
 mod leadership;
 mod links;
 mod rare_moments;
+mod round_trips;
 mod seeds;
 mod shrinking;
 mod succession;
-mod sun;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
