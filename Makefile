@@ -8,9 +8,9 @@ INSTALL := bash tests/scripts/install-tools.sh
 # Tests use programs from sbin, which an ordinary user's PATH lacks, and the installed nextest.
 export PATH := $(PATH):/usr/sbin:/sbin:$(TARGET)/tools/nextest/bin
 
-# The profile of builds and tests: dev, or fast. Cargo.toml explains them, and the feature.
+# The profile of builds and tests: dev, or fast. Cargo.toml explains them, and `test-util`.
 PROFILE = dev
-CARGO_FLAGS = --locked --profile $(PROFILE) --features test-util
+CARGO_FLAGS = --locked --profile $(PROFILE) --features test-util $(if $(filter dev,$(PROFILE)),,--features jemalloc)
 BIN = $(TARGET)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Keeps compiled third-party crates for the next clone on this machine.
@@ -22,7 +22,7 @@ BUILT = $(if $(MERIDIAN_BIN),,build)
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 
 # Release builds ignore the prebuilt RocksDB and its library path. They compile it and link it statically.
-RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release
+RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release --features jemalloc
 SHIPPED_CRATES = -p meridian-node -p meridian-cli
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh
@@ -127,7 +127,7 @@ fuzz: setup ## fuzz the parsers and decoders; FUZZ="apply raft" SECONDS=60
 # PROFILE=release measures the programs that we ship.
 bench: $(if $(filter release,$(PROFILE)),release,build) ## measure whole clusters, beside etcd; BENCH=--help
 	@$(INSTALL) system namespaces benchmarks
-	$(if $(filter release,$(PROFILE)),$(RELEASE) --features test-util,cargo build $(CARGO_FLAGS)) --workspace --bin bench --bin sun
+	$(if $(filter release,$(PROFILE)),$(RELEASE) --features test-util,cargo build $(CARGO_FLAGS)) --workspace --bin bench
 	$(BIN)/bench --out target/bench $(BENCH)
 
 # ---- Releases
@@ -156,9 +156,10 @@ dist: $(SHIPPED) ## build all files of a release in target/dist
 SAMPLE = tests/samples/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 
 # Stores the data and the protos of this version in tests/samples. Run it once for each release.
-freeze: setup-tests
+freeze: setup-tests $(BUILT)
 	@test ! -e $(SAMPLE) || { echo "$(SAMPLE) is frozen; set the next version in Cargo.toml"; exit 2; }
-	NEW_SAMPLE=$(abspath $(SAMPLE)) cargo test $(CARGO_FLAGS) --test integration files::samples
+	PYTHONPATH=tests/support python3 -B tests/samples/write_rich.py $(PROGRAMS) $(SAMPLE)-rich
+	NEW_SAMPLE=$(abspath $(SAMPLE)) cargo test $(CARGO_FLAGS) --test integration files::samples -- --include-ignored
 	$(BUF) build --exclude-source-info --output ../$(SAMPLE)/protos.binpb
 
 # ---- Other builds
@@ -207,6 +208,7 @@ lint: setup
 
 # Runs all other lints. They pass offline; `make test-release` insists on the advisories.
 lint-quick: setup style schema pages python
+	@bash tests/scripts/lint-added.sh
 	@bash tests/scripts/chart.sh
 	@bash deploy/deb/docs.sh
 	@bash tests/scripts/pure.sh
@@ -223,10 +225,10 @@ schema:
 	$(BUF) lint
 	for base in tests/samples/*/protos.binpb; do ($(BUF) breaking --against ../$$base) || exit 1; done
 
-# Checks the format, types and translations of the web pages. REWRITE=1 formats them.
+# Checks the format, types, translations and bundles of the web pages. REWRITE=1 formats and bundles them.
 pages:
 	@$(INSTALL) pages
-	$(if $(REWRITE),npm run --silent format)
+	$(if $(REWRITE),npm run --silent format && npm run --silent bundle)
 	npm run --silent check
 
 # Lints all Python, checks its format, and runs its unit tests. REWRITE=1 formats it.

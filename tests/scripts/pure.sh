@@ -9,13 +9,13 @@ if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|ope
   exit 1
 fi
 
-# Without -p, this is the selection of a plain `cargo build --release`.
-tree="$(cargo tree --locked -e normal --prefix none -f '{p} {f}')"
+# Without -p, this has all that `make release` or a plain `cargo build --release` selects.
+tree="$(cargo tree --locked --features jemalloc -e normal --prefix none -f '{p} {f}')"
 if grep -E '[ ,](test-util|simulated-disk)(,| |$)|^meridian-mutants .* enabled' <<<"$tree"; then
   echo "releases must not contain test aids" >&2
   exit 1
 fi
-if ! grep -qE '^meridian-node .*[ ,]jemalloc' <<<"$tree"; then
+if ! make --dry-run release | grep -E '^[^#]*cargo build .*--features jemalloc' >/dev/null; then
   echo "releases must use jemalloc" >&2
   exit 1
 fi
