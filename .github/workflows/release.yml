@@ -44,7 +44,7 @@ jobs:
         with:
           version: v4.2.0
       - run: git config --global --add safe.directory "$PWD"
-      - run: make test-release ARGS="--again dist"
+      - run: make test-release ARGS=dist
       - if: failure()
         run: tail -n 200 target/test-release/*.log
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

@@ -32,10 +32,11 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
-          # A pull request is tested as a merge, whose first parent is its base.
-          fetch-depth: 2
+          # The lints ask which files were added after 0.4.0.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - name: Check that the samples and protos of releases are unchanged
+        # A pull request is tested as a merge, whose first parent is its base.
         if: github.event_name == 'pull_request'
         run: git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
       # With a conda client, the scripts download RocksDB and helm.
@@ -52,7 +53,7 @@ jobs:
           path: ~/.cache/meridian
           key: ${{ matrix.runner }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'tests/scripts/*') }}
       - run: .ci/run
-      - run: make test-release ARGS="--again acme"
+      - run: make test-release ARGS=acme
       - if: failure()
         run: tail -n 200 target/test-release/*.log
 

@@ -54,7 +54,7 @@ jobs:
         with:
           node-version: 26
       - run: git config --global --add safe.directory "$PWD"
-      - run: make test-release ARGS="--again ${{ matrix.test }}"
+      - run: make test-release ARGS="${{ matrix.test }}"
       - if: always()
         uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
