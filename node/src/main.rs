@@ -48,9 +48,9 @@ const SYSTEMD_REBUILD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval in which a local node checks that its parent still runs.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The web pages. They are embedded here, so that editing one does not recompile the library.
+/// The bundled web pages. They are embedded here, so that a change does not recompile the library.
 #[derive(rust_embed::Embed)]
-#[folder = "helpdesk/pages"]
+#[folder = "helpdesk/bundle"]
 struct EmbeddedPages;
 
 fn load_embedded_pages() -> PageFiles {

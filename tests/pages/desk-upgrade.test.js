@@ -10,7 +10,7 @@ const expectedErrors = [NETWORK_ERRORS, /status of 40[49]/];
 /** Restarts the only node with another version of the pages. */
 async function upgrade(cluster) {
   const pages = join(cluster.directory, "pages");
-  cpSync(new URL("../../node/helpdesk/pages", import.meta.url), pages, { recursive: true });
+  cpSync(new URL("../../node/helpdesk/bundle", import.meta.url), pages, { recursive: true });
   writeFileSync(join(pages, "new.js"), "");
 
   const [node] = cluster.nodes;
@@ -31,7 +31,7 @@ test.describe("the desk during an upgrade", () => {
     await desk.field.fill("Half a sentence");
 
     // A module that the network loses is no sign of an upgrade.
-    await page.route("**/manage/team/page.js", (route) => route.abort());
+    await page.route("**/manage-team-page.js", (route) => route.abort());
     await desk.goTo("Team");
     await desk.waitForText("The server does not answer");
     await expect(notice).toHaveCount(0);

@@ -389,8 +389,6 @@
             queue: read("queue"),
             language: read("language") || "",
             pageUrl: readPageUrl(),
-            answersPage: true,
-            fitsHeight: true,
             wanted,
             signOut,
             isUsedTab: !!bookmark,

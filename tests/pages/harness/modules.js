@@ -1,58 +1,59 @@
-// Runs the pages' own modules outside a browser. Each simulated page needs its own instance of
-// them, with its own `fetch` and timers, which Node's module loader cannot give it. So each module
-// is compiled once into a function that takes the page's globals.
-import { readFileSync } from "node:fs";
+// Runs the pages' sources apart from their bundles, which export nothing that a test could call.
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
-import * as signals from "../../../node/helpdesk/pages/vendor/signals-core.mjs";
+import * as signals from "@preact/signals-core";
+import { buildSync } from "esbuild";
 
-/** The nodes take the same variable, so it can point both at the pages of another commit. */
-const PAGES =
+/** The nodes take the same variable, so it can point both at the pages of another checkout. */
+const PAGES = join(
   process.env.MERIDIAN_PAGES_DIR ??
-  fileURLToPath(new URL("../../../node/helpdesk/pages", import.meta.url));
-const EXPORT = /^export ((?:async )?(?:const|let|function|class) (\w+))/gm;
-const IMPORT = /^import \{([^}]*)\} from (".*");/gm;
-const compiled = new Map();
+    fileURLToPath(new URL("../../../node/helpdesk/bundle", import.meta.url)),
+  "../pages",
+);
 
-/** Adds the names of an import to `imports`. They follow the changes of their module. */
-async function bindImports(imports, names, loading) {
-  const module = await loading;
-  for (const name of names.match(/\w+/g))
-    Object.defineProperty(imports, name, { get: () => module[name] });
-}
+/** The client's code as a function of a page's globals. */
+let instantiateClient;
 
-function compileModule(name, globalNames) {
-  const filename = join(PAGES, "shared", name);
-  const source = readFileSync(filename, "utf8");
-  const getters = [...source.matchAll(EXPORT)].map(([, , id]) => `get ${id}() { return ${id}; }`);
-  const body = source
-    .replace(EXPORT, "$1")
-    .replace(IMPORT, "await bindImports(imports, '$1', importModule($2));")
-    .replaceAll("await import(", "await importModule(")
-    .replaceAll("import.meta.url", '""');
-
-  const main = `async () => { "use strict"; ${body}\nreturn { ${getters} }; }`;
-  const code = `const imports = Object.create(null); with (imports) return (${main})();`;
-  return compileFunction(code, ["bindImports", "importModule", ...globalNames], { filename });
+function bundleSource(contents, options) {
+  const stdin = { contents, resolveDir: PAGES };
+  const common = { bundle: true, write: false, define: { "import.meta.url": '""' } };
+  return buildSync({ stdin, ...common, ...options }).outputFiles[0].text;
 }
 
 /**
- * Returns the `import` of one page, for the modules of `shared`, such as "./api.js". The page has
- * the address `url`, and may use the origins `nodes`. `overrides` replace further globals, and must
- * have the same names for all pages of a process.
+ * Runs a second instance of modules, such as "./desk/clock.js", in a page or a frame. Returns the
+ * handle of an object with all their exports.
  */
-export function createImporter({ url, nodes, overrides }) {
-  const document = { documentElement: { dataset: { nodes: nodes.join(" "), public: "" } } };
-  const globals = { location: new URL(url), document, ...overrides };
-  const instances = new Map([["@preact/signals", signals]]);
+export function loadModules(target, ...names) {
+  const imports = names.map((name, index) => `import * as m${index} from "${name}";`);
+  const exports = names.map((_, index) => `...m${index}`);
+  const code = bundleSource(`${imports.join("")} loaded = { ${exports} };`, { format: "esm" });
+  return target.evaluateHandle(`(async () => { let loaded; ${code}; return loaded; })()`);
+}
 
-  return function importModule(name) {
-    if (!instances.has(name)) {
-      if (!compiled.has(name)) compiled.set(name, compileModule(name, Object.keys(globals)));
-      const instantiate = compiled.get(name);
-      instances.set(name, instantiate(bindImports, importModule, ...Object.values(globals)));
-    }
-    return instances.get(name);
+/**
+ * Returns the modules `api`, `conversation` and `session` of one simulated page, outside a browser.
+ * The page has the address `url`, and may use the origins `nodes`. `overrides` replace further
+ * globals, such as `fetch` and the timers, and must have the same names for all pages of a process.
+ */
+export function createClient({ url, nodes, overrides }) {
+  const document = { documentElement: { dataset: { nodes: nodes.join(" "), public: "" } } };
+  const module = {};
+  const globals = {
+    module,
+    require: () => signals,
+    location: new URL(url),
+    document,
+    ...overrides,
   };
+
+  if (!instantiateClient) {
+    const names = ["api", "conversation", "session"];
+    const source = names.map((name) => `export * as ${name} from "./shared/${name}.js";`);
+    const code = bundleSource(source.join(""), { format: "cjs", external: ["@preact/signals"] });
+    instantiateClient = compileFunction(`"use strict"; ${code}`, Object.keys(globals));
+  }
+  instantiateClient(...Object.values(globals));
+  return module.exports;
 }

@@ -60,8 +60,8 @@ class ChatView {
 }
 
 async function loadClient(tab, ledger) {
-  const api = await tab.import("./api.js");
-  const { Conversation } = await tab.import("./conversation.js");
+  const { api } = tab.client;
+  const { Conversation } = tab.client.conversation;
 
   function countMove() {
     ledger.moves++;
@@ -109,7 +109,7 @@ export class Agent {
   static async start({ tab, ledger, agentId, key }) {
     const client = await loadClient(tab, ledger);
     const agent = Object.assign(new Agent(), { tab, ledger, agentId, ...client });
-    const { signIn } = await tab.import("./session.js");
+    const { signIn } = tab.client.session;
     await client.api.retry(() => signIn(key));
 
     agent.#subscribe();

@@ -2,7 +2,7 @@
 // connection to each node, from an address of its own.
 import { connect } from "node:http2";
 import { createSecureContext } from "node:tls";
-import { createImporter } from "../harness/modules.js";
+import { createClient } from "../harness/modules.js";
 
 /** Node cancels a stream that is destroyed with an error of this name. */
 const ABORT_ERROR = Object.assign(new Error("aborted"), { name: "AbortError" });
@@ -115,7 +115,7 @@ class Tab {
       TextDecoderStream: class {},
     };
     const nodes = [...browsers.nodes.keys()];
-    this.import = createImporter({ url: origin + path, nodes, overrides });
+    this.client = createClient({ url: origin + path, nodes, overrides });
   }
 
   setTimeout(action, ms) {

@@ -73,11 +73,13 @@ const embeddedStyles = {
 };
 
 /** The folders whose files the widget loads. */
-const FOLDERS = "{embed,form,invitation,shared,vendor}";
+const FOLDERS = "{embed,form,invitation,shared}";
+/** The bundles add the libraries and the bundler's own code. */
+const BUNDLES = "bundle/{embed,invitation,shared}/*.js";
 
 const configs = [
   {
-    files: ["widget.js", `${FOLDERS}/**/*.{js,mjs}`],
+    files: ["pages/widget.js", `pages/${FOLDERS}/**/*.js`, BUNDLES],
     plugins: { baseline },
     processor: embeddedStyles,
     // The syntax of 2023 is the last that Safari 16.4 has in full.
@@ -100,14 +102,14 @@ const configs = [
   },
   {
     // Signals only name a method after `Symbol.dispose`, which may be undefined.
-    files: ["vendor/signals*.mjs"],
+    files: ["bundle/embed/main.js"],
     rules: {
-      "baseline/use-baseline": allowScripts(["explicit-resource-management"]),
+      "baseline/use-baseline": allowScripts([...ALLOWED_SCRIPTS, "explicit-resource-management"]),
     },
   },
   {
     // These files offer the form to older browsers, back to iOS 12, which must be able to parse them.
-    files: ["widget.js", "form/*.js"],
+    files: ["{pages,bundle}/widget.js", "{pages,bundle}/form/*.js"],
     languageOptions: { ecmaVersion: 2020 },
     rules: {
       "no-restricted-syntax": [
@@ -120,7 +122,7 @@ const configs = [
     },
   },
   {
-    files: ["widget.js/*.css", `${FOLDERS}/**/*.css`],
+    files: ["pages/widget.js/*.css", `pages/${FOLDERS}/**/*.css`],
     plugins: { css },
     language: "css/css",
     rules: {
@@ -137,4 +139,4 @@ const configs = [
   },
 ];
 
-export default configs.map((config) => ({ basePath: "node/helpdesk/pages", ...config }));
+export default configs.map((config) => ({ basePath: "node/helpdesk", ...config }));

@@ -52,6 +52,11 @@ test("the linter rejects a hook that some renders skip", async () => {
   assert.equal(await countErrors("function Row(a) { if (a) useSignal(a); }", "desk/new.js"), 1);
 });
 
+test("the linter also checks the bundles, which add the libraries", async () => {
+  assert.ok(await countErrors("URL.parse(a);", "../bundle/embed/main.js"));
+  assert.ok(await countErrors("a ?? b;", "../bundle/widget.js"));
+});
+
 test("the linter rejects newer features, and accepts older ones", async () => {
   for (const [file, texts] of Object.entries(TOO_NEW)) {
     for (const text of texts) assert.ok(await countErrors(text, file), `${file}: ${text}`);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
-import { createImporter } from "../harness/modules.js";
+import { createClient } from "../harness/modules.js";
 
 const NODES = ["https://eu.test", "https://us.test", "https://ap.test"];
 const [EU, US, AP] = NODES;
@@ -55,12 +55,11 @@ class Page {
 
   static async open({ nodes = NODES, isSession, ...fields } = {}) {
     const page = Object.assign(new Page(), fields);
-    const importModule = createImporter({
+    page.api = createClient({
       url: `${EU}/embed/shop`,
       nodes,
       overrides: page.#listGlobals(),
-    });
-    page.api = await importModule("./api.js");
+    }).api;
     page.follow({ isSession });
     await page.clock.advance(10_000);
     return page;

@@ -1,10 +1,10 @@
-// Checks the vendored files and the translations. It needs neither a browser nor a node.
+// Checks the copied licences and the translations. It needs neither a browser nor a node.
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
 const PAGES = new URL("../../../node/helpdesk/pages/", import.meta.url);
-/** The packages that the pages copy files from. The release's bill of materials lists them. */
+/** The packages that the pages are bundled with. The release's bill of materials lists them. */
 const VENDORED = JSON.parse(readFileSync(new URL("../vendored.json", import.meta.url)));
 
 /** Reads a file of texts. Each key gets its section's name, and an object of its plural forms. */
@@ -27,7 +27,7 @@ function listPlaceholders(text) {
   return [...new Set(JSON.stringify(text).match(/\{\w+\}/g))].sort();
 }
 
-test("vendored files equal their packages", () => {
+test("the licences equal those of their packages", () => {
   for (const [name, { license, files }] of Object.entries(VENDORED)) {
     const root = new URL(`../../../node_modules/${name}/`, import.meta.url);
     assert.equal(license, JSON.parse(readFileSync(new URL("package.json", root))).license, name);

@@ -95,6 +95,7 @@ function Desk() {
   useLayoutEffect(followAddress, []);
   useLayoutEffect(followInbox, []);
   useLayoutEffect(followMail, []);
+  useLayoutEffect(pollQuality, []);
   useLayoutEffect(() => {
     addEventListener("keydown", guardWords, true);
     addEventListener("keydown", handleKey);
@@ -146,9 +147,10 @@ function settleLink() {
   loadDesk();
 }
 
-async function loadDesk() {
+/** @param {{ agentId?: string }} [session] */
+async function loadDesk(session) {
   try {
-    await retry(refreshDesk);
+    await retry(() => refreshDesk(session));
   } catch (error) {
     // Nothing of the previous person may remain for the next.
     if (isLoaded.value) return reloadPage();
@@ -161,7 +163,6 @@ async function loadDesk() {
   signedOut.value = undefined;
   signIns.postMessage("");
   if (me.value.agentId) await findSession();
-  pollQuality();
   isLoaded.value = true;
 }
 
@@ -240,8 +241,10 @@ effect(() => {
 // A link that is pasted into an open desk changes only the fragment.
 addEventListener("hashchange", () => location.hash.startsWith("#link=") && location.reload());
 
-const { signedIn, error, link, token } = await resumeSession();
-if (token) signInLink.value = { token, isSignedIn: signedIn };
-else if (link) pendingLink.value = link;
-else if (signedIn && !error) loadDesk();
-else signedOut.value = { error };
+// The parts that load on demand import this module, and Safari fails them while it awaits.
+resumeSession().then(({ signedIn, agentId, error, link, token }) => {
+  if (token) signInLink.value = { token, isSignedIn: signedIn };
+  else if (link) pendingLink.value = link;
+  else if (signedIn && !error) loadDesk({ agentId });
+  else signedOut.value = { error };
+});

@@ -4,10 +4,12 @@ import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { reloadPage } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { importWords } from "../shared/words.js";
 import { openChat, selectedId } from "./chats.js";
 import { renderButton } from "./controls.js";
 import { renderEmpty } from "./kit/kit.js";
 import { isSupervisor } from "./state.js";
+import { loadStyles } from "./styles.js";
 import { t } from "./text.js";
 
 /** @import { FunctionComponent } from "preact" */
@@ -96,18 +98,7 @@ export function openPage(name, params, { replaces = false } = {}) {
   showAddress(hash);
 }
 
-/** Follows the browser's address. Those of a search or a transcript of release 0.1 lead to the inbox. */
-function readAddress() {
-  const [, former, query] = location.hash.match(/^#\/(history|transcript)\b\??(.*)/) ?? [];
-  if (!former) return showAddress(location.hash);
-
-  const { words: q, after, ...filters } = Object.fromEntries(new URLSearchParams(query));
-  openPage(
-    "inbox",
-    { list: former === "history" ? "search" : "", q, ...filters },
-    { replaces: true },
-  );
-}
+const readAddress = () => showAddress(location.hash);
 
 /** Writes a newly selected chat into the address. @param {string} chat */
 function recordSelection(chat) {
@@ -137,22 +128,14 @@ export function listPageCommands() {
   });
 }
 
-/** Adds a style sheet. @param {string} path Relative to `manage/`. */
-export function loadStyle(path) {
-  const href = new URL(`../manage/${path}`, import.meta.url).href;
-  if (document.querySelector(`link[href="${href}"]`)) return;
-  return new Promise((onload, onerror) => {
-    const properties = { rel: "stylesheet", href, onload, onerror };
-    document.head.append(Object.assign(document.createElement("link"), properties));
-  });
-}
-
 /** @param {string} name @returns {Promise<FunctionComponent<PageProps>>} */
 async function loadPage(name) {
   const [module] = await Promise.all([
     import(`../manage/${name}/page.js`),
-    loadStyle("manage.css"),
-    loadStyle(`${name}/page.css`),
+    loadStyles("manage.css"),
+    loadStyles(`${name}/page.css`),
+    // The page would ask for its texts only after its scripts have arrived.
+    importWords("manage"),
   ]);
   return module.Page;
 }

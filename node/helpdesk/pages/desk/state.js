@@ -86,19 +86,30 @@ export const settings = {
 const nameCaller = (caller) =>
   caller.name ? caller : { ...caller, name: "local", actor: "supervisor:local" };
 
-/** Reads the caller, the cluster's time and the directory. */
-export async function refreshDesk() {
+/** Reads the directory. Returns the options for files. @param {string | undefined} agentId */
+async function readWorkspace(agentId) {
+  const [options] = await Promise.all([
+    call("FileService/GetFileOptions", {}),
+    readDirectory(agentId),
+  ]);
+  return options;
+}
+
+/**
+ * Reads the caller, the cluster's time and the directory.
+ * @param {{ agentId?: string }} [expected] The likely caller. It saves a round trip if it is right.
+ */
+export async function refreshDesk(expected) {
+  const early = expected && readWorkspace(expected.agentId);
+  early?.catch(() => {});
   const caller = nameCaller(await call("PageService/WhoAmI", {}));
   // Another tab has signed in as someone else.
   if (me.value.role && caller.actor !== me.value.actor) {
     throw new ApiError({ code: "unauthenticated" });
   }
   setClock(parseTimestamp(caller.clusterTime));
-  const [options] = await Promise.all([
-    call("FileService/GetFileOptions", {}),
-    readDirectory(caller.agentId),
-  ]);
-  fileOptions.value = options;
+  const isExpected = early && expected.agentId === caller.agentId;
+  fileOptions.value = await (isExpected ? early : readWorkspace(caller.agentId));
   me.value = caller;
 }
 

@@ -52,7 +52,7 @@ export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 /** The computer's time at which the stream broke; 0 = connected. */
 export const brokenAt = signal(0);
 
-/** True while the session's stream says when the desk's data changes. An older node's does not. */
+/** True while the session's stream says when the desk's data changes. */
 export const getsSummaries = signal(false);
 
 /** The module for the hand-over, once the agent has a shift or stops work. */

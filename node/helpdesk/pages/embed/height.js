@@ -1,6 +1,6 @@
 // Asks the loader for a frame that is only as tall as its content, until there is a chat.
 import { computed } from "@preact/signals";
-import { context, memory, postToSite } from "./site.js";
+import { isFramed, memory, postToSite } from "./site.js";
 import { shownChats, view } from "./state.js";
 import { panel } from "./words.js";
 
@@ -9,7 +9,7 @@ const HEIGHT_MIN = 240;
 
 export const isCompact = computed(() => {
   const hasChat = shownChats.value.length || (!panel.value && memory.chatId);
-  return !hasChat && !!context.fitsHeight;
+  return !hasChat && isFramed;
 });
 
 /** The last height that the loader got; 0 = the full height. */

@@ -236,5 +236,6 @@ const loaded = refresh().then(checkSettings, (error) => {
   console.warn(`Meridian chat: ${error.message}`);
   report(error);
 });
-await Promise.race([loaded, new Promise((resolve) => setTimeout(resolve, SETTINGS_MS))]);
-postToSite({ type: "ready", open: memory.open });
+const timeout = new Promise((resolve) => setTimeout(resolve, SETTINGS_MS));
+// The parts that load on demand import this module, and Safari fails them while it awaits.
+Promise.race([loaded, timeout]).then(() => postToSite({ type: "ready", open: memory.open }));

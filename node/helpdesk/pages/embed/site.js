@@ -8,10 +8,8 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * @typedef {object} Context
  * @property {string} [visitor] The website's token.
  * @property {string} [queue]
- * @property {string} [language] The page's language; empty = none. The loader of 0.1 omits it.
+ * @property {string} [language] The page's language; empty = none. The desk's preview omits it.
  * @property {string} [pageUrl]
- * @property {boolean} [answersPage] True if the loader answers "page". That of 0.1 does not.
- * @property {boolean} [fitsHeight] True if the loader follows "height". That of 0.2 does not.
  * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
  * @property {boolean} [signOut] True if a sign-out is owed.
  * @property {string} [bookmark] The last frame's place in this tab, from `postBookmark`.
@@ -94,7 +92,7 @@ export async function askSite(type) {
 
 /** Returns the website's address. A router changes it without telling the loader. */
 export async function findPageUrl() {
-  return (context.answersPage ? await askSite("page") : context).pageUrl;
+  return (await askSite("page")).pageUrl;
 }
 
 /** @param {Memory} [memory] */

@@ -27,7 +27,7 @@ async function loadWords() {
       .split(/[-_]/)[0]
       .replace(/^n[no]$/, "nb");
     if (!/^[a-z]+$/.test(language)) continue;
-    const module = await import(`../words/embed/${language}.json.js`).catch(() => {});
+    const module = await import(`../words/embed/${language}.js`).catch(() => {});
     if (!module) continue;
 
     document.documentElement.lang = language;

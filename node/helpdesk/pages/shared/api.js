@@ -1,5 +1,6 @@
 // The client of the JSON API. Cookies identify the caller.
 import { signal } from "@preact/signals";
+import * as failover from "./nodes.js";
 import { noteTrouble, parseDuration, patience } from "./time.js";
 
 /** The prefix of all calls. It selects the page's cookie. */
@@ -8,8 +9,9 @@ export const API = `${location.pathname}/api`;
 const { dataset } = document.documentElement;
 /** Set if other nodes accept this origin. */
 export const nodes = `${dataset.nodes} ${dataset.public}`.split(" ").includes(location.origin)
-  ? await import("./nodes.js")
+  ? failover
   : undefined;
+nodes?.start();
 
 /** Returns a path at the current node. */
 export const locate = (path = "") => (path[0] === "/" ? (nodes?.origin ?? "") + path : path);

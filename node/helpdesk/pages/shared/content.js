@@ -3,6 +3,7 @@ import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { fetchChecked, locate } from "./api.js";
+import { locateAsset } from "./assets.js";
 import { tags } from "./elements.js";
 import { locale } from "./words.js";
 
@@ -41,7 +42,7 @@ export function formatSize(bytes) {
 }
 
 /** The library that finds links. It is large, so it loads with the first address. */
-const linkify = signal(/** @type {typeof import("linkifyjs") | undefined} */ (undefined));
+const linkify = signal(/** @type {typeof import("./linkify.js") | undefined} */ (undefined));
 
 /** Returns true for a valid URL. Safari lacks `URL.canParse` before 17. @param {string} text */
 export function isUrl(text) {
@@ -57,7 +58,7 @@ function findLinks(text) {
   if (!/https?:\/\/|www\./i.test(text)) return [];
 
   if (!linkify.value) {
-    import(locate(new URL("../vendor/linkify.mjs", import.meta.url).pathname)).then(
+    import(locate(locateAsset("shared/linkify.js"))).then(
       (library) => (linkify.value = library),
       () => {},
     );

@@ -1,5 +1,5 @@
 // Chooses the node that the page uses, and gives every node's host the page's cookie.
-// Only a page that has a choice loads this module.
+// Only a page that has a choice starts this module.
 import { noteTrouble, patience, resetPatience } from "./time.js";
 
 /** A node sends an event each second. It is probed after this time without any. */
@@ -18,7 +18,7 @@ const RECOVERY_MS = 30_000;
 /** A working node is left for one whose round trip is shorter by this much. */
 const NEARER_MS = 50;
 const UPKEEP_MS = 30_000;
-const FIRST_READS = /^\/embed\/.*\/(GetWidget|EstimateWait|GetFileOptions)$/;
+const FIRST_READS = /^\/(embed\/.*\/(GetWidget|EstimateWait|GetFileOptions)|\w+\/session)$/;
 
 const NODES = (document.documentElement.dataset.nodes ?? "").split(" ");
 const HOME = location.origin;
@@ -66,6 +66,8 @@ let isChecking = false;
 let quietUntil = 0;
 /** True until the page knows which host has its session. */
 let isSearching = true;
+/** Resolves at the end of that search. @type {Promise<unknown> | undefined} */
+let started;
 /** True if all nodes were compared, and the page has not had to move since. */
 let isSettled = false;
 /** The nodes that lack the newest cookie, each with its ticket. @type {Map<string, string>} */
@@ -305,8 +307,6 @@ async function findSession() {
   return !!found;
 }
 
-const started = findSession();
-
 /**
  * Returns a signal that aborts with either one. Safari lacks `AbortSignal.any` before 17.4.
  * @param {AbortSignal} lasting Loses its listener when `own` aborts.
@@ -325,7 +325,7 @@ function joinSignals(lasting, own) {
 
 /** Fetches a path from the current node. A move aborts the request. @param {string} path @param {RequestInit} options */
 export async function send(path, options) {
-  // The session is usually at home, so the widget's first reads do not wait for the search.
+  // The session is usually at home, so a page's first reads do not wait for the search.
   const early = isSearching && FIRST_READS.test(path) && sendTo(HOME, path, options);
   if (early) early.catch(ignore);
   await started;
@@ -393,7 +393,9 @@ export async function reload() {
   else location.reload();
 }
 
-started.then(async (hasSession) => {
+/** Finds the host that has the session, and then keeps the page at the nearest node. */
+export async function start() {
+  const hasSession = await (started = findSession());
   // A widget's first call checks its cookie for a sign-out, and brings the ticket.
   if (hasSession && !location.pathname.startsWith("/embed/")) await renewTicket();
   setInterval(catchUp, UPKEEP_MS);
@@ -403,4 +405,4 @@ started.then(async (hasSession) => {
     catchUp();
   });
   approachNearest();
-});
+}

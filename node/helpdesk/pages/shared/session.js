@@ -13,16 +13,36 @@ function fetchPagePath(path, options) {
  */
 
 /**
- * Exchanges an API key for the page's cookie. Throws an `ApiError`.
+ * The node's word on a session.
+ * @typedef {object} Session
+ * @property {boolean} signedIn
+ * @property {string} [agentId] The person's agent, if the node can tell before `WhoAmI`.
+ * @property {SessionSwitch} [link] Set if a sign-in has kept another session.
+ */
+
+/** @param {Response} response */
+const readAgentId = (response) => response.headers.get("meridian-agent") ?? undefined;
+
+/**
+ * Exchanges an API key for the page's cookie. Throws an `ApiError`. Only the next call shows
+ * whether the browser has kept the cookie.
  * @param {string} key
  * @param {boolean} [keepSession] True to leave another session as it is.
- * @returns {Promise<SessionSwitch | undefined>} Set if another session was kept.
+ * @returns {Promise<Session>}
  */
 export async function signIn(key, keepSession) {
   const headers = { authorization: `Bearer ${encodeURI(key.trim())}` };
   const path = keepSession ? "sign-in?keep-session" : "sign-in";
   const response = await fetchPagePath(path, { method: "POST", headers });
-  return response.status === 200 ? { ...(await response.json()), key } : undefined;
+  return response.status === 200
+    ? { signedIn: true, link: { ...(await response.json()), key } }
+    : { signedIn: true, agentId: readAgentId(response) };
+}
+
+/** @returns {Promise<Session>} */
+async function readSession() {
+  const response = await retry(() => fetchPagePath("session"));
+  return { ...(await response.json()), agentId: readAgentId(response) };
 }
 
 /** Exchanges the token of a one-time link for the desk's cookie. @param {string} token */
@@ -54,9 +74,9 @@ export async function signOut() {
 
 /**
  * Finds the session. Consumes the `#key=` and `#link=` of sign-in links, and OIDC's `#error=`.
- * @returns {Promise<{ signedIn: boolean, error: string, link?: SessionSwitch, token: string }>}
- *   `error` is "key" for a rejected key, and "cookie" if the browser dropped the cookie. `link` and
- *   the one-time `token` wait for consent, because any website or mail scanner can open a link.
+ * @returns {Promise<Session & { error: string, token: string }>} `error` is "key" for a rejected
+ *   key. `link` and the one-time `token` wait for consent, because any website or mail scanner can
+ *   open a link.
  */
 export async function resumeSession() {
   const fragment = new URLSearchParams(location.hash.slice(1));
@@ -66,15 +86,14 @@ export async function resumeSession() {
   }
   const key = fragment.get("key");
   let error = fragment.get("error") ?? "";
-  let link;
+  let session;
   try {
-    if (key) link = await retry(() => signIn(key, true));
+    if (key) session = await retry(() => signIn(key, true));
   } catch {
     error = "key";
   }
-  const { signedIn } = await (await retry(() => fetchPagePath("session"))).json();
-  if (key && !error && !signedIn) error = "cookie";
-  return { signedIn, error, link, token: fragment.get("link") ?? "" };
+  session ??= await readSession();
+  return { ...session, error, token: fragment.get("link") ?? "" };
 }
 
 /**

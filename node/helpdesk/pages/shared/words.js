@@ -1,4 +1,5 @@
 // Translations and formats in the reader's language.
+import { locateAsset } from "./assets.js";
 
 const STAFF_LANGUAGES = ["en", "de", "es", "ja", "ar", "nb", "pl"];
 
@@ -34,7 +35,7 @@ export const readerLanguages = listLanguages(
   new URLSearchParams(location.search).getAll("language"),
 );
 
-const pageName = location.pathname.split("/")[1];
+export const pageName = location.pathname.split("/")[1];
 const translated =
   readerLanguages.find((tag) => LANGUAGES[pageName].includes(findLanguage(tag))) ?? "en";
 
@@ -57,9 +58,14 @@ export const locale =
  * @typedef {(key: BaseKey<keyof Words>, values?: Record<string, string | number>) => string} Translate
  */
 
-/** Loads a file of texts. The node serves JSON as a module. @param {string} page */
-export async function importWords(page, language = findLanguage(locale)) {
-  return (await import(`../words/${page}/${language}.json.js`)).default;
+/** Returns the path of the module that the bundler makes of a file of texts. @param {string} page */
+export function locateWords(page, language = findLanguage(locale)) {
+  return locateAsset(`words/${page}/${language}.js`);
+}
+
+/** @param {string} page @param {string} [language] */
+export async function importWords(page, language) {
+  return (await import(locateWords(page, language))).default;
 }
 
 /**

@@ -146,7 +146,7 @@ function keepScreenAwake() {
 document.title = `${t("title")} · Meridian`;
 const session = await resumeSession();
 if (session.signedIn) followBoard();
-if (session.error) signInError.value = t(session.error === "cookie" ? "noCookie" : "rejected");
+if (session.error) signInError.value = t("rejected");
 render(h(ErrorBoundary, { failure: Failure }, h(Wallboard, {})), document.body);
 document.addEventListener("visibilitychange", keepScreenAwake);
 addEventListener("keydown", (event) => {

@@ -1,8 +1,9 @@
 //! Serves the files of the web pages, with their cache and security headers.
 //!
-//! docs/internals/serving.md describes the placeholders of the HTML files.
+//! The files are the bundle in `node/helpdesk/bundle`. docs/internals/serving.md describes the
+//! placeholders of its HTML files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -21,9 +22,8 @@ use sha2::{Digest as _, Sha256};
 use crate::failover::NodeOrigins;
 
 /// Content types by extension. HTML is absent, because it must never be served without its policy.
-const CONTENT_TYPES: [(&str, &str); 8] = [
+const CONTENT_TYPES: [(&str, &str); 7] = [
     (".js", "text/javascript; charset=utf-8"),
-    (".mjs", "text/javascript; charset=utf-8"),
     (".css", "text/css; charset=utf-8"),
     (".svg", "image/svg+xml"),
     (".png", "image/png"),
@@ -128,16 +128,18 @@ impl Assets {
             hash.update(Sha256::digest(content));
         }
         let version = URL_SAFE_NO_PAD.encode(&hash.finalize()[..9]);
-        let documents = files.keys().filter_map(|name| {
+        let documents = files.iter().filter_map(|(name, content)| {
             let folder = name.strip_suffix("/index.html")?;
-            Some((folder.to_owned(), expand_template(&files, name, &version)))
+            let html = String::from_utf8_lossy(content);
+            let html = html.replace("{{assets}}", &format!("/assets/{version}"));
+            Some((folder.to_owned(), html))
         });
         Self {
             documents: documents.collect(),
             finished_pages: Mutex::default(),
             files: files
                 .into_iter()
-                .map(|(name, content)| prepare_file(name, content))
+                .map(|(name, content)| (name, Asset::new(content)))
                 .collect(),
             version,
         }
@@ -253,42 +255,7 @@ impl Assets {
     }
 }
 
-/// Returns the name and the content with which a file is served.
-///
-/// `NAME.json` becomes the module `NAME.json.js`, because the widget's oldest browser cannot import
-/// JSON, and the policy of its preview forbids `fetch`.
-fn prepare_file(name: String, content: Vec<u8>) -> (String, Asset) {
-    if name.ends_with(".json") {
-        let module = [b"export default ".as_slice(), content.as_slice()].concat();
-        return (format!("{name}.js"), Asset::new(module));
-    }
-
-    let asset = Asset::new(drop_comment_lines(&name, content));
-    (name, asset)
-}
-
-/// Empties the lines of a script or a style sheet that hold only a comment. The other lines keep
-/// their numbers.
-fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
-    if !name.ends_with(".js") && !name.ends_with(".css") {
-        return content;
-    }
-
-    let script = String::from_utf8_lossy(&content);
-    let mut is_in_block = false;
-    let lines = script.split('\n').map(|line| {
-        let text = line.trim();
-        let is_block = text.starts_with("/*") && matches!(text.split_once("*/"), Some((_, "")));
-        // The first and last lines of a longer block stay, because code may follow its end.
-        is_in_block = is_in_block && !text.contains("*/");
-        let is_comment = is_block || is_in_block || text.starts_with("// ");
-        is_in_block |= text == "/**";
-        if is_comment { "" } else { line }
-    });
-    Vec::from_iter(lines).join("\n").into_bytes()
-}
-
-/// Reads all regular files below `root`.
+/// Reads all regular files below `root`. Rejects the pages' sources, which no browser can load.
 pub(super) fn read_page_files(root: &Path) -> io::Result<PageFiles> {
     let (mut files, mut folders) = (PageFiles::new(), vec![String::new()]);
     while let Some(folder) = folders.pop() {
@@ -302,66 +269,13 @@ pub(super) fn read_page_files(root: &Path) -> io::Result<PageFiles> {
             }
         }
     }
+    if files.contains_key("shared/api.js") {
+        return Err(io::Error::other(
+            "this directory holds the pages' sources; run `npm run bundle`, and name \
+             node/helpdesk/bundle instead",
+        ));
+    }
     Ok(files)
-}
-
-/// Replaces the placeholders that depend only on the files, and drops the indentation.
-fn expand_template(files: &PageFiles, template: &str, version: &str) -> String {
-    let source = String::from_utf8_lossy(&files[template]);
-    let mut html = source.to_string();
-    for (placeholder, _) in source.split("{{").filter_map(|rest| rest.split_once("}}")) {
-        let text: String = match placeholder.split_once(' ') {
-            Some(("include", name)) if files.contains_key(name) => {
-                String::from_utf8_lossy(&files[name]).into_owned()
-            }
-            Some(("preload", name)) if files.contains_key(name) => {
-                let link = |module| {
-                    format!("<link rel=\"modulepreload\" href=\"/assets/{version}/{module}\">")
-                };
-                list_modules(files, name).into_iter().map(link).collect()
-            }
-            _ => continue,
-        };
-        html = html.replace(&["{{", placeholder, "}}"].concat(), &text);
-    }
-
-    let lines = html.lines().map(str::trim_start);
-    let html = Vec::from_iter(lines.filter(|line| !line.is_empty())).join("\n");
-    html.replace("{{assets}}", "/assets/{{version}}")
-        .replace("{{version}}", version)
-}
-
-/// Returns a module and all modules that it imports statically, by relative path.
-fn list_modules(files: &PageFiles, entry: &str) -> BTreeSet<String> {
-    let (mut modules, mut pending) = (BTreeSet::new(), vec![entry.to_owned()]);
-    while let Some(name) = pending.pop() {
-        if !files.contains_key(&name) || !modules.insert(name.clone()) {
-            continue;
-        }
-        for line in String::from_utf8_lossy(&files[&name]).lines() {
-            let mut parts = line.split(['"', '\'']).map(str::trim_end);
-            if let (Some(before), Some(target)) = (parts.next(), parts.next())
-                && (before == "import" || before.ends_with(" from"))
-                && !before.contains("@import")
-            {
-                pending.push(resolve_import(&name, target));
-            }
-        }
-    }
-    modules
-}
-
-fn resolve_import(importer: &str, target: &str) -> String {
-    let mut path: Vec<_> = importer.split('/').collect();
-    path.pop();
-    for segment in target.split('/') {
-        match segment {
-            "." => {}
-            ".." => drop(path.pop()),
-            name => path.push(name),
-        }
-    }
-    path.join("/")
 }
 
 /// Returns the policy sources that allow the page's inline elements named `tag`.
@@ -400,23 +314,9 @@ mod tests {
     }
 
     #[test]
-    fn preloads_only_static_imports() {
-        let main = "import {\n a\n} from '../shared/a.js';\nimport { h } from 'preact';\n\
-                    /** @import {T} from './lazy.js' */\nawait import('./lazy.js');";
-        let files = build_files(&[
-            ("desk/main.js", main),
-            ("desk/lazy.js", ""),
-            ("shared/a.js", "import \"./b.js\";"),
-            ("shared/b.js", "export * from \"./a.js\";"),
-        ]);
-        let modules = Vec::from_iter(list_modules(&files, "desk/main.js"));
-        assert_eq!(modules, ["desk/main.js", "shared/a.js", "shared/b.js"]);
-    }
-
-    #[test]
     fn policy_allows_exactly_the_inline_scripts() {
-        let html = "<script src=x></script><script type=module>{{include a.js}}</script>";
-        let assets = Assets::new(build_files(&[("desk/index.html", html), ("a.js", "abc")]));
+        let html = "<script src=x></script><script type=module>abc</script>";
+        let assets = Assets::new(build_files(&[("desk/index.html", html)]));
         let page = assets
             .serve_document("desk", &DocumentOptions::default(), &HeaderMap::new())
             .unwrap();
@@ -465,23 +365,13 @@ mod tests {
     }
 
     #[test]
-    fn json_is_served_as_a_module() {
-        let assets = Assets::new(build_files(&[("en.json", r#"{"a": "b"}"#)]));
-        let module = &assets.files["en.json.js"].plain;
-        assert_eq!(module, r#"export default {"a": "b"}"#);
-    }
+    fn the_sources_are_rejected_with_the_way_to_their_bundle() {
+        let helpdesk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../helpdesk");
 
-    #[test]
-    fn scripts_lose_only_whole_comment_lines() {
-        let code = "/** @type {A} */ (a) /** b */\n  open('https://d'); // e\n * f\n";
-        let script = format!("// One\n  /** Two */\n/**\n * c\n */ (g)\n{code}").into_bytes();
-
-        let served = drop_comment_lines("a.js", script.clone());
-        assert_eq!(served, format!("\n\n/**\n\n */ (g)\n{code}").into_bytes());
-        assert_eq!(drop_comment_lines("a.mjs", script.clone()), script);
-
-        let styles = drop_comment_lines("a.css", b"/* One */\n* { top: 0; /* b */ }".to_vec());
-        assert_eq!(styles, b"\n* { top: 0; /* b */ }");
+        let error = read_page_files(&helpdesk.join("pages")).unwrap_err();
+        assert!(error.to_string().contains("npm run bundle"), "{error}");
+        let bundle = read_page_files(&helpdesk.join("bundle")).unwrap();
+        assert!(bundle.contains_key("desk/index.html"));
     }
 
     #[test]

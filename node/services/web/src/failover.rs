@@ -34,8 +34,8 @@ use crate::tickets::{Ticket, UsedTickets};
 /// Response header with a ticket for the page's cookie.
 const TICKET_HEADER: HeaderName = HeaderName::from_static("meridian-ticket");
 /// Response headers that the pages read.
-const EXPOSED_HEADERS: &str =
-    "meridian-browser, meridian-cluster-uuid, meridian-pages, meridian-poll, meridian-ticket";
+const EXPOSED_HEADERS: &str = "meridian-agent, meridian-browser, meridian-cluster-uuid, \
+    meridian-pages, meridian-poll, meridian-ticket";
 /// A cookie holds 4 KiB, and Base64 adds a third.
 const TICKET_BYTES_MAX: usize = 6 << 10;
 /// Time allowed to receive a ticket.
@@ -192,7 +192,7 @@ impl Failover {
     }
 
     /// Returns the token in the page's cookie, if it is valid.
-    fn find_session(&self, page: WebPage<'_>, request: &HeaderMap) -> Option<String> {
+    pub(super) fn find_session(&self, page: WebPage<'_>, request: &HeaderMap) -> Option<String> {
         let token = page.read_token(request)?;
         let now = self.driver.now();
         let state = self.driver.state();

@@ -20,6 +20,7 @@ use meridian_admission::access::widget::{
 use meridian_admission::call::Admission;
 use meridian_admission::ingress::find_client_address;
 use meridian_chat_api::invitations::Inviter;
+use meridian_core::ids::AgentId;
 use meridian_engine::contacts::{THREAD_KEPT_MS, revoke_browser};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
@@ -57,6 +58,8 @@ const VISITOR_HEADER: &str = "meridian-visitor";
 const BROWSER_HEADER: &str = "meridian-browser";
 /// Tells the frame to delete its token. A proxy may drop a header without a value.
 const NO_TOKEN: &str = "none";
+/// Response header with the agent of a desk's session.
+const AGENT_HEADER: &str = "meridian-agent";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
 /// Response header with the cluster's UUID. A page loads its conversations anew if that changes.
@@ -267,7 +270,12 @@ impl PageServer {
             (_, "/ticket", false) => Ok(self.failover.offer_ticket(page, headers)),
             (_, "/redeem", false) => self.failover.redeem_ticket(page, request).await,
             (WebPage::Embed(_), ..) => Err(missing()),
-            (_, "/session", true) => self.sign_in.describe_session(page, request),
+            (_, "/session", true) => {
+                let token = self.failover.find_session(page, headers);
+                let agent = self.name_agent(page, token.as_deref());
+                let session = self.sign_in.describe_session(page, request)?;
+                Ok((agent, session).into_response())
+            }
             (_, "/sign-in", true) => match self.failover.redirect_sign_in(&uri) {
                 Some(redirect) => Ok(redirect),
                 None => Ok(self.sign_in.start_oidc(page).await),
@@ -298,11 +306,31 @@ impl PageServer {
             (_, "/sign-in", false) => {
                 let source = find_client_address(&request);
                 let accepted = self.sign_in.accept_key(page, &request);
-                accepted
-                    .inspect_err(|status| self.sign_in.recorder.note_error("key", status, source))
+                let accepted = accepted.inspect_err(|status| {
+                    self.sign_in.recorder.note_error("key", status, source)
+                })?;
+
+                let key = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
+                Ok((self.name_agent(page, key), accepted).into_response())
             }
             _ => Err(missing()),
         }
+    }
+
+    /// Returns the header that names a valid token's agent, so that the desk reads its data in the
+    /// same round trip as `WhoAmI`. That call's answer overrules the header.
+    fn name_agent(
+        &self,
+        page: WebPage<'_>,
+        token: Option<&str>,
+    ) -> Option<[(&'static str, HeaderValue); 1]> {
+        let token = token.filter(|_| page == WebPage::Desk)?;
+        let principal = self.sign_in.access.authenticate_token(token).ok()?;
+        let name = principal.audit_name(String::new());
+
+        let id = AgentId::from(name.as_str());
+        self.driver.state().agents().get(&id)?;
+        Some([(AGENT_HEADER, HeaderValue::try_from(name).ok()?)])
     }
 
     fn serve_page(

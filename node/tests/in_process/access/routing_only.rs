@@ -150,7 +150,7 @@ async fn a_stranger_reaches_only_the_documented_paths() {
     let pages = concat!(
         "--pages-dir=",
         env!("CARGO_MANIFEST_DIR"),
-        "/helpdesk/pages"
+        "/helpdesk/bundle"
     );
     let fixture = start_router(&[pages]).await;
     let stranger = Stranger::new(&fixture);

@@ -10,7 +10,7 @@ use meridian_rpc::origins::{OriginError, normalize_origin, normalize_pattern, no
 /// The wildcard that allows every origin.
 pub const ANY: &str = "*";
 
-/// The files of the web pages, by their path below `node/helpdesk/pages`.
+/// The files of the web pages, by their path below `node/helpdesk/bundle`.
 pub type PageFiles = BTreeMap<String, Vec<u8>>;
 
 /// Access from web pages.
@@ -40,8 +40,8 @@ pub struct WebSettings {
         requires = "any_url"
     )]
     pub oidc_scope: String,
-    /// For development: serve the web pages from this directory, such as node/helpdesk/pages. It is
-    /// read again for every page load.
+    /// For development: serve the web pages from this directory, such as node/helpdesk/bundle. It
+    /// is read again for every page load.
     #[arg(long, env = "MERIDIAN_PAGES_DIR", value_name = "DIR")]
     pub pages_dir: Option<PathBuf>,
     /// Loads the pages that the program contains.

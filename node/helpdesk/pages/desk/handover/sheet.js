@@ -15,7 +15,8 @@ import { renderButton, renderIconButton } from "../controls.js";
 import { Offers } from "../inbox/offers.js";
 import { renderSun } from "../inbox/status.js";
 import { renderEmpty, renderIcon } from "../kit/kit.js";
-import { focusTitle, loadStyle, openPage, shownPage } from "../pages.js";
+import { focusTitle, openPage, shownPage } from "../pages.js";
+import { addStyles } from "../styles.js";
 import { announce, attempt, isNarrow } from "../state.js";
 import { t as desk, joinParts } from "../text.js";
 import { agent, offers, perform, setPresence } from "../work.js";
@@ -33,12 +34,13 @@ import {
 } from "./plan.js";
 import { PlanRow, describeTime } from "./row.js";
 import { t } from "./text.js";
+import styles from "./handover.css";
 
 /** @import { Command } from "../controls.js" */
 
 const { bdi, div, h1, h2, p, section, span, strong, ul } = tags;
 
-await loadStyle("../desk/handover/handover.css");
+addStyles(styles);
 
 export { isOpen };
 

@@ -23,13 +23,14 @@ import { findChat, nameState, nameVisitor } from "../chats.js";
 import { now } from "../clock.js";
 import { renderButton } from "../controls.js";
 import { Wait, renderBadge, renderEmpty } from "../kit/kit.js";
-import { loadStyle } from "../pages.js";
+import { addStyles, loadStyles } from "../styles.js";
 import { describeError, directory, findAgentName, isSupervisor, me } from "../state.js";
 import { formatLanguage, formatMoment, joinParts, t as deskText, translateName } from "../text.js";
 import { FILTERS, changeInbox, currentList, params, showList } from "./address.js";
 import { translateNickname } from "./nickname.js";
 import { Rows, renderDoubt, renderRow } from "./rows.js";
 import { liveList } from "./stream.js";
+import styles from "./search.css";
 
 /** @import { ApiError } from "../../shared/api.js" */
 /** @import { Params } from "../pages.js" */
@@ -308,4 +309,5 @@ export function Results() {
   );
 }
 
-await Promise.all([loadStyle("manage.css"), loadStyle("../desk/inbox/search.css")]);
+await loadStyles("manage.css");
+addStyles(styles);

@@ -4,11 +4,12 @@ import { h } from "preact";
 import { tags } from "../../shared/elements.js";
 import { formatDuration, locale } from "../../shared/words.js";
 import { renderButton, renderTool } from "../../desk/controls.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { joinParts } from "../../desk/text.js";
 import { DAYS, formatDay, t as people } from "../people/text.js";
 import { t } from "./text.js";
 import { DAY_MINUTES, findHolidaysEnd, measureShift, toLocalTime } from "./time.js";
+import styles from "./lists.css";
 
 /** @import { ComponentChildren } from "preact" */
 
@@ -26,7 +27,7 @@ import { DAY_MINUTES, findHolidaysEnd, measureShift, toLocalTime } from "./time.
 
 const { div, input, label, p, span } = tags;
 
-await loadStyle("hours/lists.css");
+addStyles(styles);
 
 const WORKDAYS = Object.keys(DAYS).slice(0, 5);
 export const WORKDAY = { days: WORKDAYS, from: "09:00", to: "17:00" };

@@ -7,10 +7,11 @@ import { formatWait } from "../../shared/wait.js";
 import { findLanguage, formatTime, locale } from "../../shared/words.js";
 import { now } from "../../desk/clock.js";
 import { renderIcon } from "../../desk/kit/kit.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { formatLanguage, formatNumber, joinParts } from "../../desk/text.js";
 import { formatDue, openDayList, selectCounts, sumCounts } from "./day-list.js";
 import { Ticking, dayText as t } from "./text.js";
+import styles from "./day.css";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { IconName } from "../../desk/kit/kit.js" */
@@ -20,7 +21,7 @@ import { Ticking, dayText as t } from "./text.js";
 
 const { b, button, div, h2, p, section, span, table, tbody, td, th, thead, tr } = tags;
 
-await loadStyle("now/day.css");
+addStyles(styles);
 
 /** @type {Api.DayRow[]} */
 const DUE_ROWS = ["DAY_ROW_PROMISE", "DAY_ROW_SOLE_EMAIL", "DAY_ROW_EMAIL"];

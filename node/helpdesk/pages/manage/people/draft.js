@@ -4,10 +4,11 @@ import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { tags } from "../../shared/elements.js";
 import { closeDialog, openDialog, renderButton } from "../../desk/controls.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { checkSignIn } from "../../desk/state.js";
 import { t as desk } from "../../desk/text.js";
 import { t } from "./text.js";
+import styles from "./form.css";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { ApiError } from "../../shared/api.js" */
@@ -33,7 +34,7 @@ import { t } from "./text.js";
 
 const { button, div, form, p } = tags;
 
-await loadStyle("people/form.css");
+addStyles(styles);
 
 const errors = signal(/** @type {(DraftError & { id: string })[]} */ ([]));
 /** The number of errors so far. A new one moves the focus. */

@@ -5,10 +5,11 @@ import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { loadWords, locale } from "../../shared/words.js";
 import { renderBadge, renderPerson } from "../../desk/kit/kit.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { readLowRatings } from "../../desk/quality.js";
 import { checkSignIn, me, sendCommand } from "../../desk/state.js";
 import { formatDate, joinParts } from "../../desk/text.js";
+import styles from "./review.css";
 
 /** @typedef {typeof import("../../words/manage/en.json")["quality"]} Words */
 
@@ -16,7 +17,7 @@ const { bdi, dd, div, dl, dt, p, span, strong } = tags;
 
 /** @type {import("../../shared/words.js").Translate<Words>} */
 export const t = await loadWords("manage", { section: "quality" });
-await loadStyle("quality/review.css");
+addStyles(styles);
 
 /** The highest score of each survey. @type {Record<string, number>} */
 const BEST_SCORES = { CSAT: 5, NPS: 10, CES: 7 };

@@ -4,7 +4,8 @@ import { tags } from "../../shared/elements.js";
 import { formatUnit } from "../../shared/words.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmpty } from "../../desk/kit/kit.js";
-import { loadStyle, locatePage } from "../../desk/pages.js";
+import { locatePage } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { joinParts } from "../../desk/text.js";
 import { renderCalendarImport } from "../hours/import.js";
 import {
@@ -32,6 +33,7 @@ import {
   showObject,
 } from "./rows.js";
 import { formatSome, t as settings } from "./text.js";
+import styles from "./hours.css";
 
 /** @import { PageProps } from "../../desk/pages.js" */
 /** @import { ListField } from "../hours/lists.js" */
@@ -40,7 +42,7 @@ import { formatSome, t as settings } from "./text.js";
 
 const { a, dd, div, dl, dt, h2, p, span } = tags;
 
-await loadStyle("settings/hours.css");
+addStyles(styles);
 
 const WEEK_MINUTES = 7 * DAY_MINUTES;
 const NAMES_SHOWN = 6;

@@ -3,7 +3,7 @@ import { h } from "preact";
 import { tags } from "../../shared/elements.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmpty } from "../../desk/kit/kit.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { t as hours } from "../hours/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import { readPeople } from "../people/access.js";
@@ -18,12 +18,13 @@ import { DayStrip } from "./offices/strip.js";
 import { t } from "./offices/text.js";
 import { chooseObject, renderLock, renderPicker, renderRow, renderSection } from "./rows.js";
 import { formatList, t as settings } from "./text.js";
+import styles from "./offices/offices.css";
 
 /** @import { InputEvent } from "./controls.js" */
 
 const { div, p } = tags;
 
-await loadStyle("settings/offices/offices.css");
+addStyles(styles);
 
 /** Names the other offices that work by an office's schedule. @param {string} id */
 function listSharers(id) {

@@ -21,7 +21,8 @@ import { useLayoutEffect } from "preact/hooks";
 import { tags } from "../../shared/elements.js";
 import { attachMenu } from "../../desk/controls.js";
 import { renderCount, renderIcon } from "../../desk/kit/kit.js";
-import { loadStyle, locatePage, openPage } from "../../desk/pages.js";
+import { locatePage, openPage } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { isNarrow } from "../../desk/state.js";
 import { t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
@@ -41,6 +42,7 @@ import { section as topics } from "./topics.js";
 import { readHistory } from "./versions.js";
 import { section as widget } from "./widget.js";
 import { listLines, sections } from "./wording.js";
+import styles from "./review.css";
 
 /** @import { FunctionComponent } from "preact" */
 /** @import { ApiError } from "../../shared/api.js" */
@@ -70,7 +72,7 @@ import { listLines, sections } from "./wording.js";
 
 const { a, button, div, h2, main, nav, span } = tags;
 
-await loadStyle("settings/review.css");
+addStyles(styles);
 
 const INVITATION_FIELDS = "invitations|quietPages|reinvite|uninvited";
 

@@ -10,7 +10,8 @@ import { now } from "../../desk/clock.js";
 import { COMMANDS } from "../../desk/commands.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderIcon } from "../../desk/kit/kit.js";
-import { loadStyle, locatePage, openPage } from "../../desk/pages.js";
+import { locatePage, openPage } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { checkSignIn, findQueue, me } from "../../desk/state.js";
 import { formatNumber } from "../../desk/text.js";
 import { phase } from "../../desk/work.js";
@@ -24,6 +25,7 @@ import { reviewDraft } from "./review.js";
 import { askName, renderSection } from "./rows.js";
 import { UNIT_MS, t as settings } from "./text.js";
 import { Snippet } from "./widget/snippet.js";
+import styles from "./start.css";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { Command } from "../../desk/controls.js" */
@@ -41,7 +43,7 @@ const { a, div, h2, li, ol, p, span } = tags;
 
 /** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["settings-start"]>} */
 const t = await loadWords("manage", { section: "settings-start" });
-await loadStyle("settings/start.css");
+addStyles(styles);
 
 const POLL_MS = 3000;
 /** A cluster counts as new if nobody has answered a chat for this long. */

@@ -3,10 +3,11 @@ import { tags } from "../../shared/elements.js";
 import { parseDuration } from "../../shared/time.js";
 import { formatWait } from "../../shared/wait.js";
 import { formatDuration, formatUnit } from "../../shared/words.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { formatLanguage, formatNumber } from "../../desk/text.js";
 import { formatDay, nameZone } from "../people/text.js";
 import { formatList, formatShare, t } from "./text.js";
+import styles from "./plan.css";
 
 /**
  * @typedef {object} FigureRow
@@ -34,7 +35,7 @@ const COLUMNS = {
 /** The note for each source of the shrinkage. @type {Record<string, Parameters<typeof t>[0]>} */
 const SHRINKAGES = { recorded: "shrinkage_recorded", assumed: "shrinkage_assumed" };
 
-await loadStyle("staffing/plan.css");
+addStyles(styles);
 
 /** Returns the figure that a goal concerns. @param {Api.Plan | Api.PlanLanguage} owner */
 export function findGoalFigure(owner, anyLanguage = false) {

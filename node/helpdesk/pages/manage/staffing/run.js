@@ -3,10 +3,11 @@ import { signal } from "@preact/signals";
 import { ApiError, watch } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { renderButton } from "../../desk/controls.js";
-import { loadStyle } from "../../desk/pages.js";
+import { addStyles } from "../../desk/styles.js";
 import { checkSignIn } from "../../desk/state.js";
 import { t as desk } from "../../desk/text.js";
 import { formatShare, t } from "./text.js";
+import styles from "./plan.css";
 
 /**
  * @typedef {object} PlanState
@@ -21,7 +22,7 @@ import { formatShare, t } from "./text.js";
 
 const { div, progress, span } = tags;
 
-await loadStyle("staffing/plan.css");
+addStyles(styles);
 
 /** Starts a plan. Call `cancel` once nobody needs it. @param {Api.RunPlanRequest} request */
 export function startPlan(request) {

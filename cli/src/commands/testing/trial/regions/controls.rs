@@ -27,33 +27,12 @@ macro_rules! embed_files {
     };
 }
 
-const OWN_FILES: &[(&str, &[u8])] = embed_files!("./":
-    "page/ask.js",
-    "page/main.js",
-    "page/page.css",
-    "page/parts.js",
-    "page/script.json",
-    "page/state.js",
-    "page/world.js",
-);
-/// The parts of the desk and the wallboard that the page uses. It must load without any node.
-const SHARED_FILES: &[(&str, &[u8])] = embed_files!("../../../../../../node/helpdesk/pages/":
-    "desk/kit/icons.js",
-    "desk/kit/kit.css",
-    "desk/kit/parts.css",
-    "shared/base.css",
-    "shared/elements.js",
-    "shared/face.js",
-    "shared/font.css",
-    "vendor/hooks.mjs",
-    "vendor/inter-ext.woff2",
-    "vendor/inter.woff2",
-    "vendor/preact.mjs",
-    "vendor/signals-core.mjs",
-    "vendor/signals.mjs",
-    "wall/daylight.js",
-    "wall/earth.js",
-    "wall/land.js",
+/// The bundle of `page/`, with the parts of the desk that it uses. It must load without any node.
+const FILES: &[(&str, &[u8])] = embed_files!("../../../../../bundle/":
+    "main.css",
+    "main.js",
+    "vendor/inter-latin-ext-wght-normal.woff2",
+    "vendor/inter-latin-wght-normal.woff2",
 );
 
 /// An action of the page.
@@ -140,7 +119,7 @@ pub(super) fn build_routes(
         )
         .with_state(site);
 
-    for &(name, content) in OWN_FILES.iter().chain(SHARED_FILES) {
+    for &(name, content) in FILES {
         let response = ([(header::CONTENT_TYPE, find_content_type(name))], content);
         routes = routes.route(&format!("{CONTROLS_PATH}/{name}"), routing::get(response));
     }
@@ -150,7 +129,6 @@ pub(super) fn build_routes(
 fn find_content_type(name: &str) -> &'static str {
     match name.rsplit('.').next() {
         Some("css") => "text/css",
-        Some("json") => "application/json",
         Some("woff2") => "font/woff2",
         _ => "text/javascript",
     }

@@ -50,7 +50,7 @@ function useScene(scene) {
       Object.assign(widget ?? {}, {
         fetch: async (/** @type {string} */ url) => answerCall(url, newest.current),
       });
-      widget?.postMessage({ type: "context", wanted: true, fitsHeight: true });
+      widget?.postMessage({ type: "context", wanted: true });
     }
     addEventListener("message", answerWidget);
     return () => removeEventListener("message", answerWidget);

@@ -1,13 +1,14 @@
 // The texts and styles of the sections Widget and Invitations.
 import { signal } from "@preact/signals";
 import { LANGUAGES, findLanguage, importWords, loadWords, locale } from "../../../shared/words.js";
-import { loadStyle } from "../../../desk/pages.js";
+import { addStyles } from "../../../desk/styles.js";
 import { draft } from "../draft.js";
+import styles from "./widget.css";
 
 /** @type {import("../../../shared/words.js").Translate<typeof import("../../../words/manage/en.json")["settings-widget"]>} */
 export const t = await loadWords("manage", { section: "settings-widget" });
 
-await loadStyle("settings/widget/widget.css");
+addStyles(styles);
 
 const widgetWords = signal(/** @type {Record<string, Record<string, string>>} */ ({}));
 

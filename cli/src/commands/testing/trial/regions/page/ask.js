@@ -1,8 +1,9 @@
 // Starts a chat as a visitor from another city, and shows the router's own reasons for its choice.
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
-import { tags } from "../shared/elements.js";
+import { tags } from "../../../../../../../node/helpdesk/pages/shared/elements.js";
 import { renderFace, renderIcon, useAction } from "./parts.js";
+import script from "./script.json";
 import { call, findAgent, nameRegion, trial } from "./state.js";
 
 /** @typedef {{ name: string, city: string, timeZone: string, language: string }} Visitor */
@@ -12,7 +13,7 @@ const { button, code, details, div, label, li, option, p, select, span, strong, 
   tags;
 
 /** @type {{ queue: string, visitors: Visitor[], phrases: Record<string, { question: string }> }} */
-const SCRIPT = await (await fetch("/try/page/script.json")).json();
+const SCRIPT = script;
 const LANGUAGES = new Intl.DisplayNames("en", { type: "language" });
 
 /** The newest question. */

@@ -1,6 +1,6 @@
 // The control page of `meridian try`: four things to try, beside the world in which they happen.
 import { h, render } from "preact";
-import { tags } from "../shared/elements.js";
+import { tags } from "../../../../../../../node/helpdesk/pages/shared/elements.js";
 import { Ask, refreshQuestion } from "./ask.js";
 import { renderIcon, useAction } from "./parts.js";
 import {

@@ -1,8 +1,8 @@
 // Small parts with the styles of the desk's kit, whose own module needs a desk and its texts.
 import { useState } from "preact/hooks";
-import { ICONS } from "../desk/kit/icons.js";
-import { tags } from "../shared/elements.js";
-import { findHue, findInitials } from "../shared/face.js";
+import { ICONS } from "../../../../../../../node/helpdesk/pages/desk/kit/icons.js";
+import { tags } from "../../../../../../../node/helpdesk/pages/shared/elements.js";
+import { findHue, findInitials } from "../../../../../../../node/helpdesk/pages/shared/face.js";
 import { describeError } from "./state.js";
 
 const { p, path, span, svg } = tags;

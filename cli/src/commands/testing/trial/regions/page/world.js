@@ -1,8 +1,13 @@
 // The map of day and night, and each office's shifts around the present.
 import { useMemo } from "preact/hooks";
-import { tags } from "../shared/elements.js";
-import { drawArc, drawLand } from "../wall/daylight.js";
-import { HEIGHT, WIDTH, computeSunHeight, project } from "../wall/earth.js";
+import { tags } from "../../../../../../../node/helpdesk/pages/shared/elements.js";
+import { drawArc, drawLand } from "../../../../../../../node/helpdesk/pages/wall/daylight.js";
+import {
+  HEIGHT,
+  WIDTH,
+  computeSunHeight,
+  project,
+} from "../../../../../../../node/helpdesk/pages/wall/earth.js";
 import { asked } from "./ask.js";
 import { formatClock, renderFace, renderIcon } from "./parts.js";
 import { agents, board, nameRegion } from "./state.js";
