@@ -5,7 +5,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { readCounts, startCounting, useMetricsPort } from "./harness/counts.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { recordTraffic, takeTraffic } from "./harness/traffic.js";
 import { eventually } from "./harness/wait.js";
 
@@ -44,14 +44,22 @@ function callAsDesk({ page }, method, request) {
   );
 }
 
-/** Runs the refresh of a desk without a session. Returns the data that the desk then has. */
-function refreshDesk({ page }) {
-  return page.evaluate(async () => {
-    const main = document.querySelector("script[src$='/desk/main.js']").src;
-    const state = await import(new URL("state.js", main));
-    await state.refreshDesk();
-    return state.directory.value;
+/** Holds back a page's timers of half a minute. `window.runRefresh` runs them. */
+function holdRefresh() {
+  const { setInterval } = window;
+  const timers = [];
+  window.setInterval = (run, ms) => (ms === 30_000 ? -timers.push(run) : setInterval(run, ms));
+  window.runRefresh = () => timers.forEach((run) => run());
+}
+
+/** Runs the refresh of a desk without a session. A window's focus requests one on any desk. */
+async function refreshDesk({ page }) {
+  const responses = [/GetDesk$/, /GetFileOptions$/].map((url) => page.waitForResponse(url));
+  await page.evaluate(() => {
+    dispatchEvent(new Event("focus"));
+    window.runRefresh();
   });
+  await Promise.all(responses.map(async (response) => (await response).finished()));
 }
 
 test.describe("the cost of the desk", () => {
@@ -100,7 +108,7 @@ test.describe("the cost of the desk", () => {
     assert.equal(await callAsDesk(desk, "PageService/GetChatContext", request), 401);
   });
 
-  test("writes one read mark for each message, and none for one's own", async () => {
+  test("writes one read mark for each message, and none for one's own", GATE, async () => {
     const [bruno] = await office.hire("marks", ["Bruno"]);
     const desk = await office.startWork(bruno);
     const visitor = await office.visit();
@@ -125,7 +133,7 @@ test.describe("the cost of the desk", () => {
     await expectMarks(["agent", "visitor", "agent"]);
   });
 
-  test("spends three calls on a typed message, and sends its changes once", async () => {
+  test("spends three calls on a typed message, and sends its changes once", GATE, async () => {
     const [bruno] = await office.hire("lean", ["Bruno"]);
     const desk = await office.startWork(bruno, { prepare: recordTraffic });
     const visitor = await office.visit({ prepare: recordTraffic });
@@ -172,7 +180,7 @@ test.describe("the cost of the desk", () => {
     await typing.first().waitFor({ state: "hidden", timeout: 10_000 });
   });
 
-  test("lets a crowded list of all chats rest, while its counts go on", async () => {
+  test("lets a crowded list of all chats rest, while its counts go on", GATE, async () => {
     const [bruno] = await office.hire("crowd", ["Bruno"]);
     const chats = [];
     while (chats.length < 150) chats.push(await office.addChat(`Lamp ${chats.length}`));
@@ -191,10 +199,12 @@ test.describe("the cost of the desk", () => {
     await desk.page.locator(`.chat-item[data-chat="${chats[49].chatId}"]`).waitFor();
   });
 
-  test("keeps an idle desk and Now quiet, with 200 saved replies and 100 agents", async () => {
+  test("keeps an idle desk and Now quiet, with 200 replies and 100 agents", GATE, async () => {
     const { cluster } = office;
     const names = Array.from({ length: 101 }, (_, index) => `Colleague ${index}`);
-    const [bruno, ...colleagues] = await office.hire("idle", names);
+    // Only the first agent can take the chat at the end.
+    const each = [{ languages: [{ language: "ja", level: "native" }] }];
+    const [bruno, ...colleagues] = await office.hire("idle", names, { each });
     const text = "Thank you for your patience. ".repeat(12);
     const replies = Array.from({ length: 200 }, (_, index) => ({ id: `reply-${index}`, text }));
     await cluster.apply({ saved_replies: replies });
@@ -205,6 +215,7 @@ test.describe("the cost of the desk", () => {
       const network = await Forwarder.start(() => cluster.nodes[0].port);
       const desk = await office.createDesk();
       onTestEnd(() => network.stop());
+      await desk.page.addInitScript(holdRefresh);
       const key = await office.createKey(name, role);
       await desk.page.goto(`https://chat.test:${network.port}/desk#key=${key}`);
       return Object.assign(desk, { network, name });
@@ -236,9 +247,12 @@ test.describe("the cost of the desk", () => {
     const refreshed = agent.page.waitForResponse(
       async (response) => response.url().endsWith("GetDesk") && (await response.json()).names,
     );
-    const kept = await refreshDesk(agent);
+    await refreshDesk(agent);
     const { names: changed, savedReplies, colleagues: listed } = await (await refreshed).json();
     assert.deepEqual([changed.queues.idle, savedReplies, listed], ["Lamps", undefined, undefined]);
-    assert.ok(kept.savedReplies.length >= replies.length);
+    await office.addChat("My lamp", { languages: ["ja"] });
+    await agent.accept("My lamp");
+    await agent.click("Saved replies");
+    await agent.waitForText("Thank you for your patience.", agent.dialog);
   });
 });

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Office } from "./harness/office.js";
 import { startRecorder } from "./harness/recorder.js";
 import { Visitor } from "./harness/shop.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { holdTimeouts } from "./harness/website.js";
 
@@ -167,7 +167,7 @@ test.describe("the load test's browsers", () => {
     return timers;
   }
 
-  test("send the requests of the real pages", async () => {
+  test("send the requests of the real pages", GATE, async () => {
     const { cluster } = office;
     const chromium = new Traffic();
     const driver = new Traffic();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Deletes the functions that iOS 16.4 lacks. The linter covers syntax and styles. */
@@ -78,7 +78,7 @@ test.describe("older browsers", () => {
     await visitor.waitForThread(["Hello", "See https://example.com/parcel", "One\nTwo\nThree"]);
   });
 
-  test("leave a message in a form", async () => {
+  test("leave a message in a form", GATE, async () => {
     await shop.openQueue({ names: [], absent: [{ id: "ana", name: "Ana" }] });
     const page = await shop.browse({
       site: { data: { language: "de" } },

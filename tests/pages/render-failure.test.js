@@ -1,7 +1,7 @@
 // An exception while rendering shows a way back, and loses no draft.
 import { inspect, openPage } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 const expectedErrors = /A planted bug/;
 const DRAFT = "Half a sentence";
@@ -54,7 +54,7 @@ test.describe("an exception while rendering", () => {
     await expect(desk.field).toHaveAccessibleName("Note");
   });
 
-  test("leaves the widget its draft", async () => {
+  test("leaves the widget its draft", GATE, async () => {
     const { agent, visitor } = await office.startChat({ expectedErrors });
     await visitor.field.fill(DRAFT);
 
@@ -70,7 +70,7 @@ test.describe("an exception while rendering", () => {
     await expect(visitor.field).toHaveValue(DRAFT);
   });
 
-  test("hides the wallboard's figures until they render again", async () => {
+  test("hides the wallboard's figures until they render again", GATE, async () => {
     const { cluster } = office;
     const page = await openPage(office.browser, { expectedErrors });
     await page.goto(`${cluster.origin}/wall#key=${await cluster.createKey("wall", "wallboard")}`);

@@ -8,7 +8,7 @@ import { connect } from "node:tls";
 import { openPage } from "./harness/browser.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const SVG = '<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"><script/></svg>';
@@ -49,7 +49,7 @@ test.describe("a node's web server", () => {
     return (await import(`data:text/javascript,${encodeURIComponent(text)}`)).default;
   }
 
-  test("rejects branding and origins that cannot work, and names the cure", async () => {
+  test("rejects branding and origins that cannot work, and names the cure", GATE, async () => {
     for (const [widget, error] of [
       [{ color: "teal" }, /color: 'teal' is not a colour; give "#rrggbb"/],
       [{ color: "#12345" }, /color: '#12345' is not a colour/],
@@ -152,7 +152,7 @@ test.describe("a node's web server", () => {
     assert.equal((await send("/images/unknown")).statusCode, 404);
   });
 
-  test("allows images of other servers only if the configuration has some", async () => {
+  test("allows images of other servers only if the configuration has some", GATE, async () => {
     const logo = "https://cdn.test/logo.svg";
     const page = await openPage(office.browser, { expectedErrors: /img-src/ });
     await page.route(logo, (route) => route.fulfill({ contentType: "image/svg+xml", body: SVG }));
@@ -167,7 +167,7 @@ test.describe("a node's web server", () => {
     }
   });
 
-  test("accepts a phone's media, and names the reason and limit of a refusal", async () => {
+  test("accepts a phone's media, and names the reason and limit of a refusal", GATE, async () => {
     await configure("files");
     const { chatId } = await office.addChat("Hello");
     async function upload(name, body, headers) {
@@ -222,7 +222,7 @@ test.describe("a node's web server", () => {
     assert.equal(events.filter((event) => event.welcome).length, 1);
   });
 
-  test("counts a visitor without a region on the wallboard", async () => {
+  test("counts a visitor without a region on the wallboard", GATE, async () => {
     await configure("rings");
     const { chatId } = await office.addChat("Hello", { timeZone: "Europe/Madrid" });
 

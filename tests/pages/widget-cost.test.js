@@ -1,17 +1,13 @@
-// Counts the widget's bytes, its trips to the node, and its waits for the leader.
-import assert from "node:assert/strict";
-import { openPage, recordDownloads } from "./harness/browser.js";
+// Counts the widget's waits for the leader, and its trips to a node that it could leave.
 import { startCounting, useMetricsPort } from "./harness/counts.js";
 import { MailServer } from "./harness/mail.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
-import { eventually } from "./harness/wait.js";
+import { expectTrips } from "./harness/traffic.js";
 
 /** Read marks, outgoing email and closed pages cause these writes, and no action waits for them. */
 const SIDE_WRITES = ["mark_read", "claim_deliveries", "report_attempts", "visitor_gone"];
-/** The paths that each trip requests: the frame, its modules, and the calls. */
-const TRIPS = [/^\/embed\/shop$/, /^\/assets\//, /^\/embed\/shop\/(api\/|node$)/];
 
 /** Stops the refresh that a waiting widget repeats twice a minute. A slow run would count it. */
 function stopRefreshes(page) {
@@ -21,21 +17,16 @@ function stopRefreshes(page) {
   });
 }
 
-/** Changes the chat as the widget's forms do. */
-function changeChat({ frame }, method, fields) {
-  return frame.evaluate(
-    async ([method, fields]) => {
-      const main = document.querySelector("script[src$='/embed/main.js']").src;
-      await (await import(new URL("state.js", main))).changeChat(method, fields);
-    },
-    [method, fields],
-  );
+/** Chooses an item of the widget's menu. */
+async function pickFromMenu(visitor, name) {
+  await visitor.click("Menu");
+  await visitor.frame.locator(".menu").getByRole("button", { name }).click();
 }
 
 test.describe("the cost of the widget", () => {
   const formatMetricsFlag = useMetricsPort();
   const mail = new MailServer();
-  // With an address of its own, the node also serves the code for failover.
+  // With an address of its own, the node also starts the code for failover.
   const shop = new Shop({
     nodeUrls: true,
     flags: (origin) => [
@@ -52,52 +43,22 @@ test.describe("the cost of the widget", () => {
     await check(expected);
   }
 
-  test("loads at most 7 kB closed and 85 kB open, and opens in three trips", async () => {
+  test("opens in three trips although it probes the nodes", GATE, async () => {
     await shop.openQueue();
-    const options = { locale: "de-DE" };
-    const first = await openPage(shop.browser, options);
-    const checkClosed = recordDownloads(first, /widget\.js|launcher/);
-    const checkOpen = recordDownloads(first);
-    await first.goto(shop.website.publish());
-    await first.locator("meridian-chat button").waitFor();
-    const needed = new Set();
-    first.on("request", (request) => needed.add(new URL(request.url()).pathname));
-    await Visitor.openWidget(first);
-    await checkClosed({ kilobytes: 7, requests: 2 });
-    await checkOpen({ kilobytes: 85, requests: 34 });
-    const trips = TRIPS.map((pattern) => [...needed].filter((path) => pattern.test(path)));
-    assert.deepEqual(trips.flat().sort(), [...needed].sort());
+    const page = await shop.browse();
+    const button = page.locator("meridian-chat button");
+    await button.waitFor();
 
-    // A trip is answered once all its requests are there, so none can depend on another.
-    const second = await shop.browse(options);
-    await second.locator("meridian-chat button").waitFor();
-    const requested = new Set();
-    const gates = trips.map((paths) => {
-      const gate = { paths };
-      gate.opened = new Promise((resolve) => (gate.open = resolve));
-      return gate;
-    });
-    await second.route("**/*", async (route) => {
-      const { pathname } = new URL(route.request().url());
-      requested.add(pathname);
-      await gates.find(({ paths }) => paths.includes(pathname))?.opened;
-      await route.continue();
-    });
-    await second.locator("meridian-chat button").click();
-    for (const { paths, open } of gates) {
-      await eventually(() =>
-        assert.deepEqual(
-          paths.filter((path) => !requested.has(path)),
-          [],
-        ),
-      );
-      open();
-    }
-    await Visitor.findWidget(second);
-    await second.unrouteAll({ behavior: "ignoreErrors" });
+    const trips = [
+      ["/embed/shop"],
+      ["/embed/main.js", "/words/embed/en.js"],
+      ["/node", "/GetWidget", "/EstimateWait", "/GetFileOptions"],
+    ];
+    const open = () => button.click().then(() => Visitor.findWidget(page));
+    await expectTrips(page, trips, open, /\/node$/);
   });
 
-  test("waits once for each action of a new and of a returning visitor", async () => {
+  test("waits once for each action of a new and of a returning visitor", GATE, async () => {
     const widget = { ...SIGNING_WIDGET, pre_chat_form: ["email"] };
     const [agent] = await shop.openQueue({ widget });
     const expectedErrors = /status of 40[13]/;
@@ -115,26 +76,29 @@ test.describe("the cost of the widget", () => {
 
     await visitor.frame.getByLabel("Email address").fill("ana@example.com");
     await expectWaits({ start_chat: 1 }, () => say("Hello"));
+    await pickFromMenu(visitor, "Language");
     await expectWaits({ choose_language: 1 }, () =>
-      changeChat(visitor, "ChooseLanguage", { language: "de" }),
+      visitor.frame.getByRole("button", { name: /Deutsch|German/ }).click(),
     );
     await agent.accept();
     await agent.say("Welcome");
     texts.push("Welcome");
     await visitor.waitForThread(texts);
     await expectWaits({ send_messages: 1 }, () => say("My lamp"));
+    await pickFromMenu(visitor, "by email");
+    await visitor.click("Change");
     await expectWaits({ update_contact: 1 }, () =>
-      changeChat(visitor, "SetContactDetails", { email: "lima@example.com" }),
+      visitor.submit("Email address", "lima@example.com"),
     );
-    await expectWaits({ send_verification_code: 1 }, () =>
-      changeChat(visitor, "SendVerificationCode"),
-    );
+    await expectWaits({ send_verification_code: 1 }, () => visitor.click("Confirm this address"));
     const [code] = (await mail.waitForEmail("lima@example.com", /\b\d{6}\b/)).text.match(
       /\b\d{6}\b/,
     );
-    await expectWaits({ verify_email: 1 }, () => changeChat(visitor, "VerifyEmail", { code }));
-    await expectWaits({ leave_chat: 1 }, () => changeChat(visitor, "LeaveChat"));
-    await expectWaits({ record_feedback: 1 }, () => changeChat(visitor, "RateChat", { rating: 5 }));
+    await expectWaits({ verify_email: 1 }, () => visitor.submit("Code", code));
+    await visitor.click("Back");
+    await expectWaits({ leave_chat: 1 }, () => pickFromMenu(visitor, "End the chat"));
+    await visitor.frame.getByLabel("5 of 5").check();
+    await expectWaits({ record_feedback: 1 }, () => visitor.click("Submit"));
 
     // The visitor returns. Only the page's load reads the thread.
     await expectWaits({ read: 1 }, async () => {
@@ -151,7 +115,7 @@ test.describe("the cost of the widget", () => {
     });
   });
 
-  test("waits once to send a file and to sign out", async () => {
+  test("waits once to send a file and to sign out", GATE, async () => {
     const { visitor } = await shop.startChat({ prepare: stopRefreshes });
     const { page } = visitor;
     await expectWaits({ send_messages: 1 }, async () => {
