@@ -435,7 +435,9 @@ async fn start_disconnected_watch() -> (std::process::Child, std::net::SocketAdd
     let address = node.stop().await;
     let stderr = std::io::BufReader::new(child.stderr.take().unwrap());
     tokio::task::spawn_blocking(move || {
-        let mut lines = std::io::BufRead::lines(stderr).map(|l| l.unwrap());
+        let lines = std::io::BufRead::lines(stderr).map(|l| l.unwrap());
+        // The mock node has no conversations.
+        let mut lines = lines.filter(|l| !l.contains("messages are not shown"));
         assert!(
             lines
                 .next()

@@ -55,31 +55,21 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
         }
     }];
 
-    // An older leader gives no explanation.
-    let is_explained = !leadership.explanation.is_empty();
-    match &leadership.pin {
-        Some(pin) => {
-            lines.push(format!(
-                "leadership is pinned to {} by {}, {}",
-                printable(&pin.region_id),
-                printable(&pin.by),
-                format_relative(pin.created_at.to_millis(), now_ms)
-            ));
-            if leadership.region_id != pin.region_id && !is_explained {
-                lines.push("it moves there once a voter there has caught up".to_owned());
-            }
-        }
-        None if leadership.follows_sun => lines.push(
-            "leadership follows the sun: it moves to a region with consistently lower write \
-                 latency"
+    if let Some(pin) = &leadership.pin {
+        lines.push(format!(
+            "leadership is pinned to {} by {}, {}",
+            printable(&pin.region_id),
+            printable(&pin.by),
+            format_relative(pin.created_at.to_millis(), now_ms)
+        ));
+    } else if leadership.follows_sun {
+        lines.push(
+            "leadership follows the sun: it moves to a region with consistently lower write latency"
                 .to_owned(),
-        ),
-        None if leadership.time_as_leader.is_some() && !is_explained => {
-            lines.push("this leader does not follow the sun (--leadership stay)".to_owned());
-        }
-        None => {}
+        );
     }
-    if is_explained {
+    // Only a leader explains its place.
+    if !leadership.explanation.is_empty() {
         lines.push(printable(&leadership.explanation));
     }
     lines
@@ -113,7 +103,6 @@ mod tests {
         let sun = summary_for(Some(200_400), true, None);
         assert_eq!(sun[0], "node 2 in us has led for 3m20s");
         assert!(sun[1].starts_with("leadership follows the sun"), "{sun:?}");
-        assert!(summary_for(Some(1), false, None)[1].contains("--leadership stay"));
         assert_eq!(summary_for(None, false, None), ["node 2 in us leads"]);
         let here = summary_for(None, true, Some("us"));
         assert_eq!(
@@ -121,7 +110,6 @@ mod tests {
             "leadership is pinned to us by operator:ann, 1m ago"
         );
         assert_eq!(here.len(), 2);
-        assert!(summary_for(None, true, Some("eu"))[2].starts_with("it moves there"));
         assert_eq!(
             summary_lines(&api::Leadership::default(), 0),
             ["no leader is known"]

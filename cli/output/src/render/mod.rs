@@ -36,7 +36,7 @@ pub use nodes::{NodeLogFilter, NodeStatus, role_cell};
 pub use plan::{render_plan, summarize_plan};
 pub use report::{render_demand, render_demand_csv, render_handovers, render_report};
 pub use staffing::describe_staffing_change;
-pub use state::{read_customers, summarize_agent};
+pub use state::summarize_agent;
 pub use verdict::list_vital_regions;
 
 use meridian_proto::livechat::v1 as api;

@@ -84,16 +84,9 @@ const HANDOVER_COLUMNS: &[FigureColumn] = &[
     }),
 ];
 
-/// Returns the counts in which a handed-over chat shows once. An older node has only the others.
+/// Returns the counts in which a handed-over chat shows once.
 fn count_once(m: &api::ReportMetrics) -> api::CountsWithoutHandovers {
-    m.without_handovers.unwrap_or(api::CountsWithoutHandovers {
-        received: m.received,
-        answered: m.answered,
-        waiting: m.waiting,
-        messages_received: m.messages.unwrap_or_default().received,
-        transfer_rate: m.transfer_rate,
-        ..api::CountsWithoutHandovers::default()
-    })
+    m.without_handovers.unwrap_or_default()
 }
 
 /// Renders the hand-overs, promises and hours of a report's rows.

@@ -73,18 +73,6 @@ impl Tabular for api::AgentState {
     }
 }
 
-/// Returns a queue's waiting customers. A node of release 0.1 reports only those in line.
-pub fn read_customers(queue: &api::QueueState) -> api::WaitingCustomers {
-    queue.customers.unwrap_or(api::WaitingCustomers {
-        total: queue.waiting + queue.backlog,
-        in_line: queue.waiting,
-        backlog: queue.backlog,
-        oldest_live_at: queue.oldest_arrived_at,
-        oldest_backlog_at: queue.oldest_backlog_at,
-        ..Default::default()
-    })
-}
-
 impl Tabular for api::QueueState {
     const HEADER: &'static [&'static str] = &[
         "queue",
@@ -123,7 +111,7 @@ impl Tabular for api::QueueState {
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let customers = read_customers(self);
+        let customers = self.customers.unwrap_or_default();
         let waiting = match customers.late_live + customers.late_backlog {
             0 => TableCell::from(customers.total),
             late => TableCell(format!("{} ({late} late)", customers.total), Tone::Bad),
@@ -165,7 +153,7 @@ impl Tabular for api::QueueState {
     }
 
     fn wide_cells(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let customers = read_customers(self);
+        let customers = self.customers.unwrap_or_default();
         vec![
             TableCell::from(self.agents_staffed),
             TableCell::from(customers.in_line),
@@ -275,6 +263,12 @@ mod tests {
             opens_at: to_timestamp(4_600_000),
             waiting: 2,
             oldest_arrived_at: to_timestamp(840_000),
+            customers: Some(api::WaitingCustomers {
+                total: 2,
+                in_line: 2,
+                oldest_live_at: to_timestamp(840_000),
+                ..Default::default()
+            }),
             ..Default::default()
         };
         let row = texts(queue.row(&clock()));

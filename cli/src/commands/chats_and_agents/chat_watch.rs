@@ -6,7 +6,6 @@ use meridian_client::{ChatParticipant, ConversationFollower, FollowOptions};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::sync::Notify;
-use tonic::Code;
 
 use crate::commands::{Context, watch};
 use crate::error::CliError;
@@ -71,9 +70,7 @@ async fn print_entries(context: &Context, chat_id: &str) -> Result<(), CliError>
         }
     };
     // Auditors may read no messages, and an assist has none of its own.
-    if status.code() != Code::Unimplemented {
-        output.print_note(&format!("messages are not shown: {}", status.message()));
-    }
+    output.print_note(&format!("messages are not shown: {}", status.message()));
     Ok(())
 }
 

@@ -200,7 +200,7 @@ async fn confirm_erasure(
         {
             return Err(CliError::Server(error));
         }
-        // An older node, a slow one or a damaged archive file must not hold up the erasure.
+        // A slow node or a damaged archive file must not hold up the erasure.
         Err(failure) => format!("The chats could not be counted: {failure}\n"),
     };
     confirm_preview(&preview, &question)

@@ -124,6 +124,12 @@ fn fixture_queues() -> Vec<QueueState> {
             waiting: 2,
             active: 3,
             oldest_arrived_at: to_timestamp(time_after(-50)),
+            customers: Some(WaitingCustomers {
+                total: 2,
+                in_line: 2,
+                oldest_live_at: to_timestamp(time_after(-50)),
+                ..Default::default()
+            }),
             agents_ready: 3,
             agents_staffed: 4,
             received: 34,

@@ -24,6 +24,11 @@ fn build_metrics(answered: u32, abandoned: u32) -> Option<ReportMetrics> {
         received,
         answered,
         abandoned,
+        without_handovers: Some(CountsWithoutHandovers {
+            received,
+            answered,
+            ..CountsWithoutHandovers::default()
+        }),
         service_level: Some(f64::from(100 * answered) / f64::from(received)),
         speed_of_answer: Some(DurationSummary {
             count: answered,

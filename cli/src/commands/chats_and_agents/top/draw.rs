@@ -11,7 +11,6 @@ use super::model::{AgentActivity, DashboardModel};
 use super::tables::{DashboardRow, TableKind, longest_wait_ms};
 use super::ui_state::UiState;
 use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
-use crate::render::read_customers;
 use crate::time::format_rough;
 
 /// Maximum width of the id column.
@@ -192,7 +191,7 @@ impl FrameRenderer<'_> {
         let queues = self.model.queues.values();
         let (waiting, active) = queues.fold((0_u64, 0_u64), |(waiting, active), queue| {
             (
-                waiting + u64::from(read_customers(queue).total),
+                waiting + u64::from(queue.customers.unwrap_or_default().total),
                 active + u64::from(queue.active),
             )
         });

@@ -13,7 +13,7 @@ use super::model::{
 };
 use super::nodes::DashboardNode;
 use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, encode_yaml, printable};
-use crate::render::{NodeStatus, read_customers, role_cell};
+use crate::render::{NodeStatus, role_cell};
 use crate::time::format_rough;
 
 /// One of the dashboard's tables.
@@ -166,7 +166,7 @@ fn queue_row<'a>(
     clock: &DisplayClock,
 ) -> DashboardRow<'a> {
     let target = u64::from(model.target_ms(&queue.queue_id)).max(1);
-    let customers = read_customers(queue);
+    let customers = queue.customers.unwrap_or_default();
     let low = queue
         .service_level
         .is_some_and(|level| level < queue.service_level_target);
@@ -243,7 +243,7 @@ fn node_row(node: DashboardNode) -> DashboardRow<'static> {
 
 /// Returns the longest wait in the queue's live chats; `None` if no customer waits.
 fn waited_ms(queue: &api::QueueState, clock: &DisplayClock) -> Option<u64> {
-    let at = read_customers(queue).oldest_live_at.to_millis();
+    let at = queue.customers?.oldest_live_at.to_millis();
     (at != 0).then(|| u64::try_from(clock.now_ms - at).unwrap_or(0))
 }
 

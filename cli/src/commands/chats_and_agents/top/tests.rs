@@ -70,7 +70,12 @@ fn sample_queues() -> Vec<api::QueueState> {
         queue_id: id.to_owned(),
         open: true,
         waiting,
-        oldest_arrived_at: to_timestamp(if waiting > 0 { now_ms - waited_ms } else { 0 }),
+        customers: Some(api::WaitingCustomers {
+            total: waiting,
+            in_line: waiting,
+            oldest_live_at: to_timestamp(if waiting > 0 { now_ms - waited_ms } else { 0 }),
+            ..Default::default()
+        }),
         agents_ready: 2,
         active: 4,
         service_level,
