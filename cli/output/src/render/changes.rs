@@ -44,9 +44,7 @@ pub fn render_diff(
             _ => paint.warn(&head),
         };
         text.push('\n');
-        // For older clients, the node also lists a queue's deleted chats among its fields.
-        let is_loss = |field: &str| response.losses.iter().any(|l| l.text.ends_with(field));
-        for field in change.fields.iter().filter(|field| !is_loss(field)) {
+        for field in &change.fields {
             text += &format!("    {}\n", printable(field));
         }
     }

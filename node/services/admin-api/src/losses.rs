@@ -174,19 +174,12 @@ impl ApplyPlan {
                 continue;
             }
 
-            let deletion = format!("retention_days deletes {count} of its closed chats");
-            let text = format!("queue '{id}': {deletion}");
+            let text = format!("queue '{id}': retention_days deletes {count} of its closed chats");
             deletions.push(text.clone());
             self.losses.push(Loss {
                 subject: id.to_owned(),
                 ..build_loss(LossKind::Chats, count as usize, text)
             });
-
-            // Clients of 0.2.0 know no losses, and look for the number among the changes.
-            let mut objects = self.diff.iter_mut();
-            if let Some(object) = objects.find(|o| o.kind == "queue" && o.id == id) {
-                object.fields.push(deletion);
-            }
         }
         if is_confirmed || deletions.is_empty() {
             return Ok(());
