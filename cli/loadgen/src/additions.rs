@@ -224,9 +224,7 @@ pub(crate) fn fit_additions(
     put.workspace = put.workspace.and_then(|own| fit_workspace(known, own));
 
     // Even a further region would be a change: it attracts real visitors, and the leadership.
-    if let Some(first) = known.regions.first()
-        && !has_unmarked_test_regions(known)
-    {
+    if let Some(first) = known.regions.first() {
         put.regions.clear();
         for agent in &mut put.agents {
             if !known.regions.iter().any(|region| region.id == agent.region) {
@@ -235,14 +233,6 @@ pub(crate) fn fit_additions(
         }
     }
     Ok(put)
-}
-
-/// Returns true if a run of 0.2 or earlier created all regions. Their hours ended with that run.
-fn has_unmarked_test_regions(known: &api::Configuration) -> bool {
-    let is_generated = |region: &api::Region| region.schedule == format!("region-{}", region.id);
-
-    known.workspace.iter().any(|w| w.name == WORKSPACE_NAME)
-        && known.regions.iter().all(is_generated)
 }
 
 /// Returns the workspace to put, if any. A configured cluster gets only the run's widget.
@@ -354,22 +344,6 @@ mod tests {
                 assert_eq!(check_integrations(&known).is_ok(), is_allowed, "{queue:?}");
             }
         }
-    }
-
-    #[test]
-    fn renews_the_regions_that_an_older_release_generated() {
-        let wanted = build_wanted();
-        let mut known = wanted.clone();
-        for region in &mut known.regions {
-            region.schedule = format!("region-{}", region.id);
-        }
-        assert_eq!(
-            fit_additions(&known, &wanted).unwrap().regions,
-            wanted.regions
-        );
-
-        known.workspace.as_mut().unwrap().name = "Acme".to_owned();
-        assert_eq!(fit_additions(&known, &wanted).unwrap().regions, []);
     }
 
     #[test]

@@ -163,7 +163,7 @@ impl PageSite {
 
 /// Describes the error of a call that can never succeed, because the test would omit its load.
 ///
-/// Other errors are ignored, as on a page. For example, a node of release 0.1 has no inbox.
+/// Other errors are ignored, as on a page.
 fn describe_rejection(call: &str, status: &Status) -> Option<String> {
     let is_lasting = matches!(
         status.code(),
