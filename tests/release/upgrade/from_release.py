@@ -2,7 +2,7 @@
 
 Usage: from_release.py OLD_PROGRAMS NEW_PROGRAMS
 
-Node 3 is down throughout, and later starts on the new build alone.
+Node 3 gets the new build too early. It must wait without a change, and then rebuild by itself.
 """
 
 import sys
@@ -16,6 +16,17 @@ from cluster import CONFIGURATION, NODES, STEADY_FLAGS, Cluster, eventually, run
 
 def wait_healthy(cluster):
     eventually("the cluster is healthy", lambda: cluster.run_checked("cluster", "status"))
+
+
+def start_too_early(cluster, new):
+    """Starts a node on the new build before the barrier. The old build can still use its data."""
+    cluster.launch(LATE, STEADY_FLAGS, node_command=[new / "meridian-node"])
+    eventually("node 3 waits", lambda: "this node waits for a rebuild" in cluster.read_log(LATE))
+
+    assert "meridian cluster upgrade" in cluster.read_log(LATE), "the log must say what to do"
+    data = cluster.directory / str(LATE)
+    assert not (data / "replaced").exists(), "the node has set its data aside"
+    run_program(cluster.programs / "meridian-node", "check-data", f"--data-dir={data}")
 
 
 def switch_nodes(cluster, new):
@@ -46,11 +57,14 @@ def upgrade_cluster(cluster, new):
     cluster.nodes = RUNNING
     chat.wait_exchange()
 
+    start_too_early(cluster, new)
+    chat.wait_exchange()
+    print("node 3 waits on the new build, and the chat goes on")
+
     switch_nodes(cluster, new)
     chat.wait_exchange()
     print("nodes 1 and 2 run the new build, and the chat goes on")
 
-    cluster.launch(LATE, STEADY_FLAGS)
     cluster.nodes = NODES
     wait_healthy(cluster)
     replaced = cluster.directory / f"{LATE}/replaced"

@@ -169,7 +169,7 @@ pub fn encode_vote_request(
         route,
         vote: Some(encode_vote(&request.vote)),
         last_log_id: encode_log_id_opt(request.last_log_id.as_ref()),
-        leadership_transfer: request.leadership_transfer_from.is_some(),
+        leadership_transfer: false,
         transfer_from: request.leadership_transfer_from.as_ref().map(encode_vote),
     }
 }

@@ -27,19 +27,16 @@ impl Driver {
             .map(drop)
     }
 
-    /// Fetches the leader's placement statistics. Returns `None` if its version is too old to
-    /// collect them.
+    /// Fetches the leader's placement statistics.
     ///
     /// # Errors
     /// As for a write.
     pub async fn fetch_leadership(&self) -> Result<Option<peer::Leadership>, WriteError> {
         let request = LeaderRequest::Leadership(peer::LeadershipRequest {});
-        match self.send_to_leader(request, self.request_deadline()).await {
-            Ok(response) => Ok(response.leadership),
-            // The leader does not know this request.
-            Err(WriteError::Internal(_)) => Ok(None),
-            Err(e) => Err(e),
-        }
+        let response = self
+            .send_to_leader(request, self.request_deadline())
+            .await?;
+        Ok(response.leadership)
     }
 
     /// Asks the leader why a joining node is not promoted yet. Empty if nothing blocks it.

@@ -243,8 +243,8 @@ impl PlacementView {
         Some(u64::try_from(to_leader).ok()? + self.majority_round_trip(voter)?)
     }
 
-    /// Returns true if every responsive voter has reported round trips. Older versions do not, and
-    /// incomplete data causes no transfer.
+    /// Returns true if every responsive voter has reported round trips. Incomplete data causes no
+    /// transfer.
     fn all_reported(&self) -> bool {
         let mut responsive = self.voters.iter().filter(|(_, v)| v.responsive);
         let reported = |id: &NodeId| {

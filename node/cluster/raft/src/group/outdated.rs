@@ -222,8 +222,6 @@ impl RaftGroup {
 
 fn classify_failure(id: NodeId, status: &Status) -> RebuildObstacle {
     match status.code() {
-        // The first release lacks the call.
-        Code::Unimplemented => RebuildObstacle::OtherRules(id),
         Code::PermissionDenied => RebuildObstacle::Rejected(id, status.message().to_owned()),
         _ if wire::is_removal(status) => RebuildObstacle::Rejected(id, status.message().to_owned()),
         _ => RebuildObstacle::NoLeader,
