@@ -149,7 +149,7 @@ upgrade:
   secretName: ""
   # Longest time for one step, such as pulling the image or restarting a pod.
   stepTimeoutSeconds: 240
-  # Tag of the jobs' image. Defaults to `image.tag`, or to the chart's appVersion if that is 0.1.0.
+  # Tag of the jobs' image. Defaults to `image.tag`.
   imageTag: ""
   # Annotations of the jobs' pods, for example to keep a service mesh out.
   podAnnotations: {}

@@ -7,8 +7,7 @@ and an evicted pod becomes ready only after the barrier.
 {{- $name := include "meridian.fullname" . }}
 {{- $upgrade := .Values.upgrade | default dict }}
 {{- $seconds := int64 ($upgrade.stepTimeoutSeconds | default 240) }}
-{{- /* The image of 0.1.0 lacks the commands of these jobs. */}}
-{{- $tag := $upgrade.imageTag | default (ternary .Chart.AppVersion (include "meridian.tag" .) (eq .Values.image.tag "0.1.0")) }}
+{{- $tag := $upgrade.imageTag | default (include "meridian.tag" .) }}
 {{- $resources := $upgrade.resources | default (dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "256Mi")) }}
 {{- range $isCheck := list true false }}
 ---
