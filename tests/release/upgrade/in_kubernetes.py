@@ -4,6 +4,7 @@ Usage: in_kubernetes.py OLD_PROGRAMS DIRECTORY
 
 tests/release/deploy/pods.sh starts this beside a kubelet. DIRECTORY has that release's chart in
 `meridian`, and the images old.tar and new.tar. The chat goes through the chart's service.
+Between releases, both builds have the same version, and may have equal rules.
 """
 
 import json
@@ -20,6 +21,8 @@ CHART = ROOT / "deploy/helm/meridian"
 WORK = Path(os.environ["KUBERNETES_DIR"])
 CERTS = WORK / "certs"
 PODS = ["meridian-eu-1", "meridian-us-2", "meridian-ap-3"]
+# The tag of old.tar. That of new.tar is the chart's version.
+OLD_TAG = "last"
 COMMAND_SECONDS_MAX = 900
 VALUES = {
     "image": {"repository": "localhost/meridian"},
@@ -115,7 +118,8 @@ def install_release(programs, directory):
         create_volume(f"volume-{number}")
 
     Path("values.yaml").write_text(json.dumps(VALUES))
-    run("helm", "install", "meridian", directory / "meridian", "--values=values.yaml")
+    flags = ["--values=values.yaml", f"--set=image.tag={OLD_TAG}"]
+    run("helm", "install", "meridian", directory / "meridian", *flags)
     eventually("the pods run", lambda: sum(map(is_running, fetch_pods().values())) == len(PODS))
 
     members = [f"--member={pod[-1]}={pod.split('-')[1]}@{pod}.meridian-nodes:7101" for pod in PODS]
@@ -156,23 +160,33 @@ def indent(text):
     return "\n".join(f"    {line}" for line in text.splitlines())
 
 
-def assert_refused(values, reason):
+def start_switch(tag, *flags):
+    return start_upgrade("--reuse-values", f"--set=image.tag={tag}", *flags)
+
+
+def fetch_state():
+    return fetch_starts(), [item["spec"] for item in fetch_object("statefulsets")["items"]]
+
+
+def assert_unchanged(helm, before, reason):
     """Checks that Helm fails, prints the reason, and changes no pod and no StatefulSet."""
-
-    def fetch_state():
-        return fetch_starts(), [item["spec"] for item in fetch_object("statefulsets")["items"]]
-
-    before = fetch_state()
-    helm = start_upgrade("--reuse-values", f"--set={values}")
     code = helm.process.wait()
     printed = helm.log.read_text()
 
-    assert code != 0 and reason in printed, f"{values}: expected '{reason}': {printed}"
-    assert fetch_state() == before, f"{values}: a refused upgrade changed something"
-    print(f"refused with {values}:", indent(printed), sep="\n")
+    assert code != 0 and reason in printed, f"expected '{reason}': {printed}"
+    assert fetch_state() == before, f"a refused upgrade changed something: {printed}"
+    print("refused:", indent(printed), sep="\n")
 
 
-def assert_version(version):
+def assert_refused(values, reason):
+    before = fetch_state()
+    assert_unchanged(start_switch(read_version(), f"--set={values}"), before, reason)
+
+
+def assert_build(tag, version):
+    for name, pod in fetch_pods().items():
+        image = pod["spec"]["containers"][0]["image"]
+        assert image.endswith(f":{tag}"), f"{name} has {image} instead of the tag {tag}"
     for endpoint in list_endpoints():
         found = endpoint.call("AdminService/GetClusterStatus", {})["version"]
         assert found == version, f"node {endpoint.number} runs {found} instead of {version}"
@@ -195,7 +209,7 @@ def read_version(chart=CHART):
 
 
 def upgrade_with_eviction(chat):
-    """Evicts a pod once its StatefulSet has the new image, so it returns before the barrier."""
+    """Evicts a pod once its StatefulSet has the new image, so it returns before its turn."""
 
     def has_new_image():
         template = fetch_object("statefulset", "meridian-ap")["spec"]["template"]
@@ -203,15 +217,34 @@ def upgrade_with_eviction(chat):
 
     version = read_version()
     chat.take_pause()
-    helm = start_upgrade("--reuse-values", "--wait")
+    helm = start_switch(version, "--wait")
     helm.wait_for(has_new_image)
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": PODS[2]}}
     path = f"/api/v1/namespaces/default/pods/{PODS[2]}/eviction"
     run("kubectl", "create", f"--raw={path}", "--filename=-", given=json.dumps(eviction))
 
     helm.finish()
-    assert_version(version)
+    assert_build(version, version)
     print(f"to {version}, with {PODS[2]} evicted: the longest pause was {chat.take_pause()}")
+
+
+def try_last_release(chat, programs, old_version):
+    """Goes back and forth, unless a build with other rules has stored something new."""
+    rules = list_endpoints()[0].call("AdminService/GetClusterStatus", {})["rules"]
+    before = fetch_state()
+    helm = start_switch(OLD_TAG)
+    if helm.process.wait() != 0 and rules != run(programs / "meridian-node", "rules"):
+        assert_unchanged(helm, before, "cannot use its data")
+        return
+
+    helm.finish()
+    assert_build(OLD_TAG, old_version)
+    chat.wait_exchange()
+
+    version = read_version()
+    start_switch(version).finish()
+    assert_build(version, version)
+    print(f"back to the last release, and forth: the longest pause was {chat.take_pause()}")
 
 
 def watch_rollout(helm, is_over):
@@ -269,8 +302,7 @@ def upgrade_release(programs, directory):
 
     check_refusals(programs)
     upgrade_with_eviction(chat)
-    # The state now has fields that the last release does not know.
-    assert_refused(f"image.tag={old_version}", "cannot use its data")
+    try_last_release(chat, programs, old_version)
     change_setting(chat)
     roll_back_bad_setting(chat)
 

@@ -3,7 +3,7 @@
 
 # The commits of 0.1.0, and of the newest release before this build.
 # shellcheck disable=SC2034
-FIRST_RELEASE=a218201d LAST_RELEASE=5c39fc1a
+FIRST_RELEASE=a218201d LAST_RELEASE=03b183f4
 
 # Sets MERIDIAN_OLD_BIN, and builds the programs if it was unset. By default, they are unoptimised.
 find_old_programs() { # COMMIT [PROFILE_DIRECTORY CARGO_FLAG...]
