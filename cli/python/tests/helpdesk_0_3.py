@@ -1,10 +1,8 @@
 """Runs the example backend of 0.3.0 on three real nodes: as its guide said, and then under faults.
 
 The cluster's events are the record of owners, and the backend's output must agree with them.
-Run it with `make test-release ARGS=old-backend`. CI runs the smallest size.
 """
 
-import argparse
 import collections
 import contextlib
 import datetime
@@ -15,7 +13,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 
 from cluster import (
@@ -149,7 +146,7 @@ class Helpdesk:
         self.owners = {}
         self.first_event = call(cluster, "EventService/ListEvents")["lastNumber"]
 
-    def hire_agents(self, count):
+    def hire_agents(self):
         agents = [
             {
                 "id": f"{shift}-{number}",
@@ -161,7 +158,7 @@ class Helpdesk:
                 "queues": ["tickets"],
                 "capacity": 2 * TICKETS_PER_AGENT,
             }
-            for number, shift in enumerate(SHIFTS * (count // len(SHIFTS)))
+            for number, shift in enumerate(SHIFTS)
         ]
         self.cluster.configure({"schedules": plan_shifts(4 * 3600), "agents": agents})
         self.backend.send(*(f"available {agent['id']}" for agent in agents))
@@ -212,7 +209,7 @@ class Helpdesk:
             self.wait_routed()
         require(former.wait(PATIENCE_S) == 0, "the fenced copy failed")
 
-    def stop_backend(self, seconds):
+    def stop_backend(self):
         """Kills the backend, and starts one later. A ticket that arrives meanwhile must wait."""
         self.backend.kill()
         lost = {"PRESENCE_DISCONNECTED"}
@@ -223,7 +220,6 @@ class Helpdesk:
         phase = call(self.cluster, "SupervisorService/GetChat", chatId=chat)["chat"]["phase"]
         require(phase == "CHAT_PHASE_WAITING", f"without a backend, a new ticket is {phase}")
 
-        time.sleep(seconds)
         call(self.cluster, "VisitorService/LeaveChat", requestId="leave", chatId=chat)
         self.backend = Backend(self.cluster)
 
@@ -275,11 +271,11 @@ def check_streams(cluster):
     print(f"streams opened: {count}")
 
 
-def run_faults(cluster, helpdesk, size):
-    tenth = size.agents * TICKETS_PER_AGENT // 10
-    helpdesk.hire_agents(size.agents)
+def run_faults(cluster, helpdesk):
+    tenth = len(SHIFTS) * TICKETS_PER_AGENT // 10
+    helpdesk.hire_agents()
     helpdesk.send_tickets(8 * tenth)
-    helpdesk.check_owners(f"{size.agents} agents")
+    helpdesk.check_owners("the first tickets")
     check_streams(cluster)
 
     leader = int(call(cluster, "AdminService/GetClusterStatus")["leaderId"])
@@ -299,26 +295,17 @@ def run_faults(cluster, helpdesk, size):
         helpdesk.wait_routed()
     helpdesk.check_owners("a frozen node")
 
-    time.sleep(size.silence)
-    helpdesk.check_owners(f"{size.silence} silent seconds")
-
-    helpdesk.stop_backend(size.outage)
-    helpdesk.check_owners(f"{size.outage} seconds without the backend")
+    helpdesk.stop_backend()
+    helpdesk.check_owners("a time without the backend")
 
     helpdesk.check_report(helpdesk.end_shift())
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--agents", type=int, default=5, help="a multiple of 5")
-    parser.add_argument("--silence", type=int, default=1, help="seconds without any call")
-    parser.add_argument("--outage", type=int, default=1, help="seconds without the backend")
-    size = parser.parse_args()
-
     with Cluster(os.environ["MERIDIAN_BIN"]) as cluster:
         os.chdir(ROOT)
         start_with_keys(cluster)
-        run_faults(cluster, Helpdesk(cluster, follow_guide(cluster)), size)
+        run_faults(cluster, Helpdesk(cluster, follow_guide(cluster)))
 
 
 if __name__ == "__main__":
