@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const REPLIES = [
@@ -21,8 +22,9 @@ const REPLIES = [
   { id: "elsewhere", public: true, title: "My order", text: "No.", queues: ["sales"] },
 ];
 
-test.describe.serial("the answer bot", () => {
+test.describe("the answer bot", () => {
   const office = new Office();
+  test.beforeAll(() => office.cluster.apply({ queues: [{ id: "sales" }], saved_replies: REPLIES }));
 
   /** Hires a person and a bot, and returns the person's id. */
   async function hireWithBot(queueId, responder) {
@@ -41,7 +43,6 @@ test.describe.serial("the answer bot", () => {
 
   test("offers public replies, and hands over to a desk that suggests all", async () => {
     const person = await hireWithBot("help", { kind: "answers" });
-    await office.cluster.apply({ queues: [{ id: "sales" }], saved_replies: REPLIES });
     const desk = await office.startWork(person);
     const { queues } = await office.cluster.call("SupervisorService/ListQueues");
     const { agentsReady, agentsStaffed } = queues.find(({ queueId }) => queueId === "help");
@@ -89,7 +90,8 @@ test.describe.serial("the answer bot", () => {
     assert.match(refusal.message, /elsewhere/);
   });
 
-  test("uses a supervisor's translation at once, and ends a solved chat", async () => {
+  test("uses a supervisor's translation at once, and ends a solved chat", GATE, async () => {
+    await hireWithBot("german", { kind: "answers" });
     const editor = await office.signIn("lead", { role: "supervisor" });
     await editor.click("Answers");
     await editor.click("Delivery times");
@@ -111,13 +113,14 @@ test.describe.serial("the answer bot", () => {
     await waitForChoices(visitor, []);
   });
 
-  test("rejects a reply that visitors could not read", async () => {
+  test("rejects a reply that visitors could not read", GATE, async () => {
     const apply = (reply) => office.cluster.apply({ saved_replies: [{ id: "bad", ...reply }] });
     await assert.rejects(apply({ text: "Hi {{name}}" }), /unknown variable 'name'/);
     await assert.rejects(apply({ text: "Hi", public: true }), /title/);
   });
 
-  test("fetches a person on request, and tells of a bot's failure", async () => {
+  test("fetches a person on request, and tells of a bot's failure", GATE, async () => {
+    await ScriptedAgent.signOn(office.cluster, await hireWithBot("asking", { kind: "answers" }));
     const asking = await office.visit();
     await asking.say("Hi");
     await asking.waitForText("What is your question?");

@@ -4,7 +4,7 @@ import { inspect, savePictures } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { loadModules } from "./harness/modules.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 function drawSvg(shapes) {
   const svg = `<svg xmlns="http://www.w3.org/2000/svg" width="40" height="40">${shapes}</svg>`;
@@ -106,7 +106,7 @@ test.describe("a brand's widget", () => {
     await inspect(frame, "widget-brand-active");
   });
 
-  test("shows the people at work if the team wants that", async () => {
+  test("shows the people at work if the team wants that", GATE, async () => {
     await shop.openQueue({ names: ["Lena Vogel"], widget: { show_team: true } });
     const visitor = await shop.visit();
     await visitor.frame.locator(".team", { hasText: "Lena Vogel" }).waitFor();
@@ -114,7 +114,7 @@ test.describe("a brand's widget", () => {
     await inspect(visitor.frame, "widget-team");
   });
 
-  test("keeps the texts that a website wrote for release 0.1", async () => {
+  test("keeps the texts that a website wrote for release 0.1", GATE, async () => {
     const texts = [
       { key: "welcome", text: "Howdy!" },
       { key: "place", text: "is your number" },
@@ -130,7 +130,7 @@ test.describe("a brand's widget", () => {
     await visitor.waitForText("1 is your number");
   });
 
-  test("derives readable text and visible controls from any colour", async () => {
+  test("derives readable text and visible controls from any colour", GATE, async () => {
     await shop.openQueue();
     const { page, frame } = await shop.visit();
     const brand = await loadModules(frame, "./embed/brand.js");
@@ -149,7 +149,7 @@ test.describe("a brand's widget", () => {
     ["#ffffff", { locale: "zh-CN" }],
     ["#111111", { locale: "sv-SE", ...PHONE }],
   ]) {
-    test(`stays readable in ${color} and ${options.locale}`, async () => {
+    test(`stays readable in ${color} and ${options.locale}`, GATE, async () => {
       const [agent] = await shop.openQueue({ widget: { color } });
       const page = await shop.browse(options);
       await page.getByRole("button").waitFor();

@@ -4,7 +4,7 @@ import { inspect } from "./harness/browser.js";
 import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
 import { MessengerOffice } from "./harness/messengers.js";
 import { TelegramStub } from "./harness/telegram.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { WhatsAppStub } from "./harness/whatsapp.js";
 
@@ -27,7 +27,7 @@ function readSent({ text, entities = [] }) {
   return [text.body ?? text, ...entities.map(({ url }) => url)].join(" ");
 }
 
-test.describe("the content of messengers' chats", () => {
+test.describe("the content of messengers' chats", GATE, () => {
   const flags = ["--messages-per-second=1000"];
   const office = new MessengerOffice([whatsapp, telegram], { size: 1, flags });
   let senders = 0;

@@ -6,7 +6,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
 import { MessengerOffice } from "./harness/messengers.js";
 import { TelegramStub } from "./harness/telegram.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { WhatsAppStub } from "./harness/whatsapp.js";
 
@@ -46,6 +46,11 @@ test.describe.serial("messengers", () => {
   const listOtherChats = async (id) =>
     (await office.listChats()).filter(({ chatId }) => chatId !== id);
 
+  function connectChannel(channelId) {
+    const request = { channelId, publicUrl: "https://chat.example" };
+    return office.cluster.call("ChannelService/ConnectChannel", request);
+  }
+
   function closeChat(chatId) {
     const request = { requestId: chatId, supervisorId: "lead", chatId, reason: "Test" };
     return office.cluster.call("SupervisorService/CloseChat", request);
@@ -58,8 +63,7 @@ test.describe.serial("messengers", () => {
 
   test("connects WhatsApp, and answers only its challenge", async () => {
     await office.hire("connect", []);
-    const request = { channelId: "whatsapp", publicUrl: "https://chat.example" };
-    const { channel } = await office.cluster.call("ChannelService/ConnectChannel", request);
+    const { channel } = await connectChannel("whatsapp");
     assert.equal(channel.webhookUrl, "https://chat.example/channels/whatsapp");
 
     const challenge = (token) => ({
@@ -220,7 +224,7 @@ test.describe.serial("messengers", () => {
     await inspect(desk.page, "desk-whatsapp");
   });
 
-  test("follows up by template once WhatsApp's window has closed", async () => {
+  test("follows up by template once WhatsApp's window has closed", GATE, async () => {
     await office.hire("late", ["Ines Prado"]);
     const sender = 71;
     const sentAt = Date.now() - 25 * 3_600_000;
@@ -324,8 +328,9 @@ test.describe.serial("messengers", () => {
     assert.deepEqual(await office.listChats(), []);
   });
 
-  test("marks a bot on Telegram, and lets the visitor ask for a person", async () => {
+  test("marks a bot on Telegram, and lets the visitor ask for a person", GATE, async () => {
     const [agentId] = await office.hire("telegram-bot", ["Robo"], { agent: { bot: true } });
+    await connectChannel("telegram");
     const bot = await ScriptedAgent.signOn(office.cluster, agentId);
     const sender = 3;
     await tell({ sender, text: "Hello" });
@@ -387,7 +392,7 @@ test.describe.serial("messengers", () => {
     await savePictures(desk.page, "desk-telegram");
   });
 
-  test("shows edits, quotes and reactions at their messages", async () => {
+  test("shows edits, quotes and reactions at their messages", GATE, async () => {
     const [agent] = await office.hire("replies", ["Eva Lund"]);
     const desk = await office.startWork(agent);
     const findMessage = (text) => desk.page.locator(".message").filter({ hasText: text });
@@ -430,8 +435,9 @@ test.describe.serial("messengers", () => {
     assert.deepEqual(await listOtherChats(chatId), []);
   });
 
-  test("marks a Telegram message with a reaction after the close", async () => {
+  test("marks a Telegram message with a reaction after the close", GATE, async () => {
     const [agentId] = await office.hire("telegram-replies", ["Ola Dahl"]);
+    await connectChannel("telegram");
     const agent = await ScriptedAgent.signOn(office.cluster, agentId);
     const sender = 5;
     await tell({ sender, text: "Which colours?" });
@@ -450,9 +456,10 @@ test.describe.serial("messengers", () => {
     assert.deepEqual(await listOtherChats(chatId), []);
   });
 
-  test("stores every message once despite duplicates, reordering and a killed leader", async () => {
+  test("stores each message once despite copies, disorder and a killed leader", GATE, async () => {
     const { cluster } = office;
     const [agentId] = await office.hire("faults", ["Ida Berg"]);
+    await connectChannel("telegram");
     const conversations = MESSENGERS.flatMap((messenger) =>
       range(SENDERS).map((index) => {
         const sender = 1000 + index;

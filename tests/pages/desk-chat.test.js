@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** @returns {Promise<string>} Everything that the browser keeps for the desk. */
@@ -63,7 +63,7 @@ test.describe("the open chat", () => {
     assert.doesNotMatch(await readStorage(desk), /A secret/);
   });
 
-  test("removes the drafts when their writer ends this browser's session", async () => {
+  test("removes the drafts when their writer ends this browser's session", GATE, async () => {
     const { desk } = await startChat("sessions", { expectedErrors: /status of 40[13]/ });
     await desk.field.fill("A secret");
     assert.match(await readStorage(desk), /A secret/);
@@ -76,7 +76,7 @@ test.describe("the open chat", () => {
     assert.doesNotMatch(await eventually(() => readStorage(desk)), /A secret/);
   });
 
-  test("keeps the addresses of pasted links, and lets a phone make new lines", async () => {
+  test("keeps the addresses of pasted links, and lets a phone make new lines", GATE, async () => {
     const permissions = ["clipboard-read", "clipboard-write"];
     const { desk, visitor } = await startChat("paste", { permissions });
     const link = (words, href = "https://a.example/x") =>
@@ -161,7 +161,7 @@ test.describe("the open chat", () => {
     assert.equal(await desk.field.inputValue(), "A draft that waits");
   });
 
-  test("still owes an answer to a message that crosses a reply", async () => {
+  test("still owes an answer to a message that crosses a reply", GATE, async () => {
     const { desk, visitor } = await startChat("crossing");
     const cross = (route) => visitor.say("And my refund?").then(() => route.continue());
     await desk.page.route(/SendMessages/, cross, { times: 1 });
@@ -170,7 +170,7 @@ test.describe("the open chat", () => {
     assert.equal((await visitor.read()).status, "CHAT_STATUS_OPEN");
   });
 
-  test("says why a full agent cannot take a chat", async () => {
+  test("says why a full agent cannot take a chat", GATE, async () => {
     const [agent] = await office.hire("full", ["Bruno"], { agent: { capacity: 1 } });
     const desk = await office.startWork(agent);
     await office.addChat("The first");
@@ -181,7 +181,7 @@ test.describe("the open chat", () => {
     assert.equal(await desk.page.getByRole("button", { name: "Take chat" }).count(), 0);
   });
 
-  test("gives a silent owner more time with one click", async () => {
+  test("gives a silent owner more time with one click", GATE, async () => {
     const { desk, visitor } = await startChat("silent", { queue: { reply_timeout: "1s" } });
     await desk.click("I need 10 more minutes");
     await desk.waitForText("You have more time");
@@ -189,7 +189,7 @@ test.describe("the open chat", () => {
     await inspect(desk.page, "desk-postponed", "main.chat");
   });
 
-  test("says that a silent owner was replaced, and by whom", async () => {
+  test("says that a silent owner was replaced, and by whom", GATE, async () => {
     const { desk, colleague } = await startChat("replaced", {
       queue: { reply_timeout: "3s" },
     });
@@ -200,7 +200,7 @@ test.describe("the open chat", () => {
     assert.equal(await desk.field.inputValue(), "Sorry for the wait");
   });
 
-  test("offers the choices for a chat that went quiet", async () => {
+  test("offers the choices for a chat that went quiet", GATE, async () => {
     const { desk, visitor } = await startChat("quiet", { queue: { reply_timeout: "1s" } });
     await desk.say("One moment");
     const bar = desk.page.locator(".situation", { hasText: "Nobody has written since" });

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 const HELP = "help@acme.example";
 const OLA = "Ola Nordmann <ola@example.com>";
@@ -113,7 +113,7 @@ test.describe("email at the desk", () => {
     await expect(desk.page.getByText("in spam")).toHaveCount(0);
   });
 
-  test("holds spam, releases a mistake, and says how far a block reaches", async () => {
+  test("holds spam, releases a mistake, and says how far a block reaches", GATE, async () => {
     const desk = await openDesk("spam");
     const spam = { "X-Spam-Flag": "YES" };
     await receive({ ...spam, From: "win@evil.example", Subject: "You won" }, "Claim your prize");
@@ -143,7 +143,7 @@ test.describe("email at the desk", () => {
     await desk.waitForText("only this thread ends", desk.dialog);
   });
 
-  test("returns a closed chat whose answer bounces, with the reason", async () => {
+  test("returns a closed chat whose answer bounces, with the reason", GATE, async () => {
     const desk = await openDesk("bounces");
     await receive({ From: "tor@example.com", Subject: "Spare bulb" }, "Do you have one?");
     await desk.takeMail("Spare bulb");
@@ -160,7 +160,7 @@ test.describe("email at the desk", () => {
     await inspect(desk.page, "desk-bounce");
   });
 
-  test("shows the subject and a table, and loads no remote picture", async () => {
+  test("shows the subject and a table, and loads no remote picture", GATE, async () => {
     const desk = await openDesk("tables");
     const requested = [];
     desk.page.on("request", (request) => requested.push(request.url()));
@@ -197,7 +197,7 @@ test.describe("email at the desk", () => {
     await inspect(desk.page, "desk-email-table");
   });
 
-  test("makes a new line of Enter, and folds the answered emails", async () => {
+  test("makes a new line of Enter, and folds the answered emails", GATE, async () => {
     const desk = await openDesk("letters");
     const From = "Marta <marta@example.com>";
     await receive(
@@ -223,7 +223,7 @@ test.describe("email at the desk", () => {
     await desk.waitForText("Are they in stock?", desk.page.getByRole("log"));
   });
 
-  test("sends one signed letter with all its files, and a follow-up with another", async () => {
+  test("sends one signed letter with its files, and a follow-up with another", GATE, async () => {
     const desk = await openDesk("files");
     await receive({ From: "ida@example.com", Subject: "Sizes" }, "Which are there?");
     await desk.takeMail("Sizes");
@@ -264,7 +264,7 @@ test.describe("email at the desk", () => {
     assert.deepEqual(followUp.files, ["huge.txt"]);
   });
 
-  test("offers the address in a forwarded email", async () => {
+  test("offers the address in a forwarded email", GATE, async () => {
     const desk = await openDesk("forwards");
     await receive(
       { From: "Carl <carl@acme.example>", Subject: "Fwd: Late again" },
@@ -290,7 +290,7 @@ test.describe("email at the desk", () => {
     assert.doesNotMatch(text, /#link=/);
   });
 
-  test("routes an email by the language of its own text", async () => {
+  test("routes an email by the language of its own text", GATE, async () => {
     await openDesk("languages");
     const quote = "> My order has not arrived and I want to know where it is";
     for (const [text, ...languages] of [
@@ -310,7 +310,7 @@ test.describe("email at the desk", () => {
     }
   });
 
-  test("lists ignored email for a supervisor", async () => {
+  test("lists ignored email for a supervisor", GATE, async () => {
     await openDesk("ignored");
     const news = { From: "news@shop.example", "List-Unsubscribe": "<https://shop.example/stop>" };
     await receive({ ...news, Subject: "Winter sale" }, "Buy");

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { NETWORK_ERRORS, inspect, savePictures } from "./harness/browser.js";
 import { Desk, Office } from "./harness/office.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 
 /** Writes are fenced between the loss of a session and its resumption. */
 const expectedErrors = [NETWORK_ERRORS, /status of 409/];
@@ -11,19 +11,19 @@ function setComputerTime(page, ms) {
   return page.evaluate((ms) => void (Date.now = () => ms), ms);
 }
 
+async function startChat(office, queueId) {
+  const [agent] = await office.hire(queueId, ["Bruno"]);
+  const desk = await office.startWork(agent, { expectedErrors });
+  const visitor = await office.addChat("Hello");
+  await desk.accept("Hello");
+  return { agent, desk, visitor };
+}
+
 test.describe("the desk under faults", () => {
-  const office = new Office({ size: 3 });
+  const office = new Office();
 
-  async function startChat(queueId) {
-    const [agent] = await office.hire(queueId, ["Bruno"]);
-    const desk = await office.startWork(agent, { expectedErrors });
-    const visitor = await office.addChat("Hello");
-    await desk.accept("Hello");
-    return { agent, desk, visitor };
-  }
-
-  test("keeps a chat through a reload, a second tab and a second desk", async () => {
-    const { agent, desk, visitor } = await startChat("tabs");
+  test("keeps a chat through a reload, a second tab and a second desk", GATE, async () => {
+    const { agent, desk, visitor } = await startChat(office, "tabs");
     await desk.page.reload();
     await desk.waitForPresence("AVAILABLE");
     await desk.field.fill("A draft");
@@ -53,7 +53,7 @@ test.describe("the desk under faults", () => {
   });
 
   test("keeps the status and the chat if a second tab takes over and closes", async () => {
-    const { desk, visitor } = await startChat("closing");
+    const { desk, visitor } = await startChat(office, "closing");
     const tab = new Desk(await desk.page.context().newPage());
     await tab.page.goto(desk.page.url());
     await visitor.say("Are you there?");
@@ -87,7 +87,7 @@ test.describe("the desk under faults", () => {
     await tab.waitForText("Hello, Bruno");
   });
 
-  test("sends a rejected message again, and signs out once its key is deleted", async () => {
+  test("sends a rejected message again, and signs out once its key is deleted", GATE, async () => {
     const [agent] = await office.hire("keys", ["Bruno"]);
     const key = await office.cluster.createKey("laptop", "agent", `--for=${agent}`);
     const desk = await office.createDesk({ expectedErrors: /status of 40[13]/ });
@@ -114,8 +114,8 @@ test.describe("the desk under faults", () => {
     assert.equal(await desk.page.getByRole("log").count(), 0);
   });
 
-  test("counts down the grace period, and notices sleep and a wrong clock", async () => {
-    const { desk } = await startChat("grace");
+  test("counts down the grace period, and notices sleep and a wrong clock", GATE, async () => {
+    const { desk } = await startChat(office, "grace");
     const { network } = office.cluster;
     onTestEnd(() => network.restore());
     const start = Date.now();
@@ -142,12 +142,16 @@ test.describe("the desk under faults", () => {
     await desk.page.getByRole("timer", { name: /^[1-5]m \d\ds left/ }).waitFor();
     await inspect(desk.page, "desk-slept", ".notices");
   });
+});
 
-  test("loses no message if the network freezes or the leader dies", async () => {
+test.describe("the desk on a leader", () => {
+  const office = new Office({ size: 3 });
+
+  test("loses no message if the network freezes or the leader dies", GATE, async () => {
     const { cluster } = office;
     const leader = await cluster.findLeader();
     cluster.prefer(leader);
-    const { desk, visitor } = await startChat("failover");
+    const { desk, visitor } = await startChat(office, "failover");
     cluster.network.freeze();
     await visitor.say("one");
     await desk.say("two");

@@ -3,7 +3,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
@@ -150,7 +150,7 @@ test.describe("conversations that go on for days", () => {
     await desk.page.getByRole("heading", { name: "luis@shop.example" }).waitFor();
   });
 
-  test("escalates, resolves, and transfers by skill", async () => {
+  test("escalates, resolves, and transfers by skill", GATE, async () => {
     const each = [{}, { skills: [{ skill: "tax", level: 3 }] }];
     const agents = await office.hire("skills", ["Bruno Costa", "Mei"], { each });
     const desk = await office.startWork(agents[0]);
@@ -184,7 +184,7 @@ test.describe("conversations that go on for days", () => {
     assert.equal((await mei.accept()).chatId, chatId);
   });
 
-  test("tells the served language, and leaves a chat that nobody can take over", async () => {
+  test("tells the served language, and leaves a chat that nobody can take over", GATE, async () => {
     const [agent] = await office.hire("shifts", ["Ines"], planShift("long", -6, 1));
     const desk = await office.startWork(agent);
     await office.addChat("Bonjour", { languages: ["fr"] });

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { inspect, savePictures } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 const HELP = "help@acme.example";
 const HOUR_MS = 3_600_000;
@@ -84,7 +84,7 @@ test.describe("work that can wait", () => {
     await savePictures(supervisor.page, "hold-now");
   });
 
-  test("lists first what the agent can take, however much waits for others", async () => {
+  test("lists first what the agent can take, however much waits for others", GATE, async () => {
     const each = [{ languages: speak("en", "de") }, { languages: speak("ja") }];
     const [ines] = await office.hire("morning", ["Ines", "Mio"], {
       agent: { schedule: "morning" },

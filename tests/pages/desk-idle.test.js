@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS } from "./harness/browser.js";
 import { Desk, Office, planShift } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { recordTraffic, takeTraffic } from "./harness/traffic.js";
 import { eventually } from "./harness/wait.js";
 
@@ -35,7 +35,7 @@ async function measureTraffic({ page }) {
   return { calls, events: listTypes(events), seconds };
 }
 
-test.describe("an idle desk", () => {
+test.describe("an idle desk", GATE, () => {
   const office = new Office({ size: 2, nodeUrls: true });
 
   /** Returns a desk that holds a chat, and thus has three streams. `state` is what it has read. */

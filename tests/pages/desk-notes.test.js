@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Waits until a chat has exactly these notes, and checks that its visitor reads none of them. */
@@ -86,7 +86,7 @@ test.describe("notes at the desk", () => {
     await expect(desk.field).toHaveValue("It ships");
   });
 
-  test("keeps a reply that can no longer be sent, until the agent makes it a note", async () => {
+  test("keeps a reply that cannot be sent, until the agent makes it a note", GATE, async () => {
     const { desk, visitor, type } = await startChat("unsent", { queue: { wrap_up: "10m" } });
     await type("It ships");
     await visitor.call("VisitorService/LeaveChat", { requestId: randomUUID() });
@@ -131,7 +131,7 @@ test.describe("notes at the desk", () => {
     await expect(desk.page.getByText("Not sent:")).toHaveCount(0);
   });
 
-  test("keeps the audience of a draft that release 0.2 stored", async () => {
+  test("keeps the audience of a draft that release 0.2 stored", GATE, async () => {
     const { desk, visitor } = await startChat("upgrade");
     for (const name of ["Message", "Note"]) {
       await desk.field.fill(`An old ${name}`);
@@ -178,7 +178,7 @@ test.describe("notes at the desk", () => {
     await expect(desk.field).toHaveValue("Fraud");
   });
 
-  test("keeps the choice of Answer if the permissions come later", async () => {
+  test("keeps the choice of Answer if the permissions come later", GATE, async () => {
     await office.hire("early", []);
     const visitor = await addChat("Answer me");
     const desk = await office.signIn("sara", { role: "supervisor" });
@@ -205,7 +205,7 @@ test.describe("notes at the desk", () => {
     await inspect(desk.page, "desk-hash-note", "main.chat");
   });
 
-  test("keeps a note that starts with # outside the field", async () => {
+  test("keeps a note that starts with # outside the field", GATE, async () => {
     const { desk, visitor, type } = await startChat("outside");
     await desk.chooseMode("Note");
     await desk.press("Escape");
@@ -250,7 +250,7 @@ test.describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Looks like fraud"]);
   });
 
-  test("switches by Ctrl M on any layout, but not by a key that types", async () => {
+  test("switches by Ctrl M on any layout, but not by a key that types", GATE, async () => {
     const { desk } = await startChat("layouts");
     const pressM = (fields) => desk.field.dispatchEvent("keydown", { code: "KeyM", ...fields });
     const readMode = () => desk.field.getAttribute("aria-label");
@@ -273,7 +273,7 @@ test.describe("notes at the desk", () => {
     assert.equal(await readMode(), "Message");
   });
 
-  test("does not offer a way out of notes under the name Note", async () => {
+  test("does not offer a way out of notes under the name Note", GATE, async () => {
     const { desk } = await startChat("palette");
     await desk.chooseMode("Note");
     await desk.press("Control+k");
@@ -283,7 +283,7 @@ test.describe("notes at the desk", () => {
     await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
   });
 
-  test("keeps inserted text, files and a failed note internal", async () => {
+  test("keeps inserted text, files and a failed note internal", GATE, async () => {
     const { desk, visitor, type } = await startChat("inserted", {
       expectedErrors: /status of 403/,
     });
@@ -310,7 +310,7 @@ test.describe("notes at the desk", () => {
     assert.deepEqual(new Set(lists), new Set([true]));
   });
 
-  test("stays in note mode if the visitor returns before the first key", async () => {
+  test("stays in note mode if the visitor returns before the first key", GATE, async () => {
     const { desk, visitor } = await startChat("return", { queue: { wrap_up: "10m" } });
     await desk.act("Close");
     await desk.submit();
@@ -322,7 +322,7 @@ test.describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["A difficult customer"]);
   });
 
-  test("stays in note mode through a reload", async () => {
+  test("stays in note mode through a reload", GATE, async () => {
     const { desk, visitor } = await startChat("reload");
     await desk.chooseMode("Note");
     await desk.page.reload();
@@ -370,7 +370,7 @@ test.describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Offer a refund"]);
   });
 
-  test("keeps the note of a team lead who gets the chat in mid-sentence", async () => {
+  test("keeps the note of a team lead who gets the chat in mid-sentence", GATE, async () => {
     const queue = { auto_accept: true };
     const [agent, lead] = await office.hire("lead", ["Bruno", "Lea"], { queue });
     await ScriptedAgent.signOn(office.cluster, agent);

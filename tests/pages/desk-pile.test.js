@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 const HELP = "help@acme.example";
 const UNDO_MS = 10_000;
@@ -157,7 +157,7 @@ test.describe("the pile of mail, and whose turn it is", () => {
     });
   });
 
-  test("keeps a chat open if a message crosses a choice, or the agent undoes it", async () => {
+  test("keeps a chat open if a message crosses a choice, or after Undo", GATE, async () => {
     const [agent] = await hire("crossing", ["Yui"]);
     const desk = await startWork(agent, { expectedErrors: /status of 40[09].*PerformAction/ });
     const { page } = desk;
@@ -201,7 +201,7 @@ test.describe("the pile of mail, and whose turn it is", () => {
     await desk.waitForText("No reply needed", page.getByRole("region", { name: "This chat" }));
   });
 
-  test("takes and transfers the ticked mails", async () => {
+  test("takes and transfers the ticked mails", GATE, async () => {
     const agents = await hire("several", ["Yui", "Mei"]);
     const desk = await startWork(agents[0]);
     await startWork(agents[1]);
@@ -229,7 +229,7 @@ test.describe("the pile of mail, and whose turn it is", () => {
     await expect(desk.page.locator(".pile")).toHaveText(/^3 emails2 already with you/);
   });
 
-  test("tells quietly of new, overdue and handed mail, and of a declined transfer", async () => {
+  test("tells quietly of new, overdue and handed mail, and a declined transfer", GATE, async () => {
     const options = { queue: { backlog_target: "1s" }, agent: { capacity: 1 } };
     const agents = await hire("news", ["Yui", "Mei"], options);
     const yui = await startWork(agents[0]);
@@ -260,7 +260,7 @@ test.describe("the pile of mail, and whose turn it is", () => {
     await yui.waitForText("Ben · Mei did not accept your transfer.");
   });
 
-  test("keeps the chats without a choice in Mine, until Close all", async () => {
+  test("keeps the chats without a choice in Mine, until Close all", GATE, async () => {
     const queue = { idle_warning: "1s", idle_timeout: "2s" };
     const desk = await startWork((await hire("left", ["Yui"], { queue }))[0]);
     const { page } = desk;

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { createHash, randomUUID } from "node:crypto";
 import { ScriptedAgent } from "./harness/agent.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 
 const [FIRST_SEED, LAST_SEED = FIRST_SEED] = (process.env.PAGES_SEEDS ?? "1-4")
@@ -269,7 +269,7 @@ async function listWords({ call, topic }) {
   return found;
 }
 
-test.describe("the readers of a draft", () => {
+test.describe("the readers of a draft", GATE, () => {
   const office = new Office({ flags: () => ["--messages-per-second=100"] });
 
   test("are those whom the agent chose, in random sequences", async () => {

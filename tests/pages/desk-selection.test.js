@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 /** Its first letter is also the key of the search. */
 const NOTE = "Fraud, do not refund";
@@ -79,7 +79,7 @@ test.describe("the selected chat", () => {
     await desk.waitForText("No chat is open");
   });
 
-  test("stays after its wrap-up, and leaves the list with the agent", async () => {
+  test("stays after its wrap-up, and leaves the list with the agent", GATE, async () => {
     const desk = await startWork("wrap-up", { wrap_up: "10m" });
     await acceptChat(desk, "Another customer");
     await acceptChat(desk, "Hello");
@@ -93,7 +93,7 @@ test.describe("the selected chat", () => {
     await expect(desk.rows).toHaveCount(1);
   });
 
-  test("is not chosen by an arrival or a reload", async () => {
+  test("is not chosen by an arrival or a reload", GATE, async () => {
     const desk = await startWork("arrivals", { auto_accept: true });
     await office.addChat("Hello");
     await desk.waitForText("Hello", desk.rows);
@@ -104,7 +104,7 @@ test.describe("the selected chat", () => {
     await expect(desk.field).toHaveCount(0);
   });
 
-  test("changes neither the mode nor the focus when it comes back", async () => {
+  test("changes neither the mode nor the focus when it comes back", GATE, async () => {
     const desk = await startWork("returns", { auto_accept: true });
     const chat = await office.addChat("Hello");
     await desk.rows.click();
@@ -123,7 +123,7 @@ test.describe("the selected chat", () => {
     await expect(desk.field).toHaveAccessibleName("Note");
   });
 
-  test("is not left behind by an accept that fails", async () => {
+  test("is not left behind by an accept that fails", GATE, async () => {
     const desk = await startWork("refused", {}, { expectedErrors: /status of 403/ });
     await office.addChat("Hello");
     const json = { code: "permission_denied", message: "blocked by a proxy" };

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { ScriptedAgent } from "./harness/agent.js";
 import { savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 
 const leave = (chat) => chat.call("VisitorService/LeaveChat", { requestId: randomUUID() });
 
@@ -19,7 +19,7 @@ test.describe("a steady desk", () => {
   const addChat = (name, fields) =>
     office.addChat(`I am ${name}`, { contactDetails: { name }, ...fields });
 
-  test("keeps rows and offers in place, and the toast clear of them", async () => {
+  test("keeps rows and offers in place, and the toast clear of them", GATE, async () => {
     const [agent] = await office.hire("own", ["Bruno"], planShift("day", -1, 7));
     const desk = await office.startWork(agent);
     const { page } = desk;
@@ -58,7 +58,7 @@ test.describe("a steady desk", () => {
     }
   });
 
-  test("keeps the place of a chat that leaves Waiting or Now", async () => {
+  test("keeps the place of a chat that leaves Waiting or Now", GATE, async () => {
     const desk = await office.signIn("sara", { role: "supervisor" });
     for (const [queue, address, selector] of [
       ["line", "inbox?list=waiting&", ".chat-item"],
@@ -129,7 +129,7 @@ test.describe("a steady desk", () => {
     await expect(tiles).toHaveText([/Abel/, /Bruno/, /Ada/]);
   });
 
-  test("keeps the status on one line, also with long words", async () => {
+  test("keeps the status on one line, also with long words", GATE, async () => {
     for (const [locale, from] of [
       ["es", -1],
       ["ar", 30],

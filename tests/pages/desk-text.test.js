@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, onTestEnd, test } from "./harness/test.js";
+import { GATE, expect, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Pastes or drops a picture into the field. `texts` are further formats, by media type. */
@@ -91,7 +91,7 @@ test.describe("text at the desk", () => {
     assert.ok(row.x < start && start < row.x + row.width, "the row shows the reply's start");
   });
 
-  test("folds long messages, and stays quick", async () => {
+  test("folds long messages, and stays quick", GATE, async () => {
     const { desk, visitor } = await startChat("flood");
     const log = desk.page.getByRole("log");
     for (let count = 0; count < 60; count++) await visitor.say("http://a ".repeat(1800));
@@ -109,7 +109,7 @@ test.describe("text at the desk", () => {
     await desk.waitForText("The end", last);
   });
 
-  test("sends long text whole or not at all, and respects input methods", async () => {
+  test("sends long text whole or not at all, and respects input methods", GATE, async () => {
     const { desk, visitor } = await startChat("writing");
     await desk.field.fill("確認");
     await desk.field.dispatchEvent("keydown", { key: "Enter", keyCode: 229 });
@@ -129,7 +129,7 @@ test.describe("text at the desk", () => {
     await visitor.waitForThread(["Hello", long, "Bye"]);
   });
 
-  test("attaches screenshots but not cells, and explains refusals", async () => {
+  test("attaches screenshots but not cells, and explains refusals", GATE, async () => {
     const { desk } = await startChat("files", { expectedErrors: NETWORK_ERRORS });
     const attached = desk.page.locator(".draft-file");
     const cells = { "text/plain": "Ana\t40", "text/html": "<table><td>Ana<td>40</table>" };
@@ -163,7 +163,7 @@ test.describe("text at the desk", () => {
     await inspect(desk.page, "desk-picture", "#thread");
   });
 
-  test("saves an unfinished note when the wrap-up ends", async () => {
+  test("saves an unfinished note when the wrap-up ends", GATE, async () => {
     const { desk, visitor } = await startChat("notes", { queue: { wrap_up: "3s" } });
     async function listNotes(chat) {
       const { entries = [] } = await chat.call("ConversationService/ListNotes", { staff: {} });
@@ -189,7 +189,7 @@ test.describe("text at the desk", () => {
     await eventually(async () => assert.deepEqual(await listNotes(second), ["Nothing to do"]));
   });
 
-  test("notifies of messages while it is in the background", async () => {
+  test("notifies of messages while it is in the background", GATE, async () => {
     const { desk, visitor } = await startChat("hidden");
     const listNotifications = await desk.recordNotifications("granted");
     await visitor.say("Are you there?");

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 async function download(page, start) {
@@ -82,7 +82,7 @@ test.describe("the desk", () => {
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
   });
 
-  test("shows an idle agent their queues, recent chats and colleagues", async () => {
+  test("shows an idle agent their queues, recent chats and colleagues", GATE, async () => {
     const [stranger] = await office.hire("elsewhere", ["Zoe Adler"]);
     const zoe = await ScriptedAgent.signOn(office.cluster, stranger);
     const foreign = await office.addChat("A chat of Zoe");
@@ -162,7 +162,7 @@ test.describe("the desk", () => {
     assert.equal(await button.textContent(), "Back to the inbox");
   });
 
-  test("stops work when an operator signs the agent off", async () => {
+  test("stops work when an operator signs the agent off", GATE, async () => {
     const [agentId] = await office.hire("forgotten", ["Bruno"]);
     const desk = await office.startWork(agentId);
     await office.addChat("Anybody there?");
@@ -176,7 +176,7 @@ test.describe("the desk", () => {
     await desk.accept("Anybody there?");
   });
 
-  test("loads older messages", async () => {
+  test("loads older messages", GATE, async () => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");
     const texts = Array.from({ length: 220 }, (_, index) => `Line ${index}`);
@@ -195,7 +195,7 @@ test.describe("the desk", () => {
     await desk.waitForThread(texts.slice(-99));
   });
 
-  test("orders the chats, and shows the visitor and the reasons", async () => {
+  test("orders the chats, and shows the visitor and the reasons", GATE, async () => {
     const settings = { queue: { name: "Billing", sticky: "1h" }, ...planShift("day", -5.5, 2.5) };
     const [bruno] = await office.hire("billing", ["Bruno Costa"], settings);
     const desk = await office.startWork(bruno);
@@ -419,7 +419,7 @@ test.describe("the desk", () => {
     await visitor.waitForThread(["It broke", "Mei here", "Mei will help", "Replaced", "Bye"]);
   });
 
-  test("rings for an offer, and explains that it ran out", async () => {
+  test("rings for an offer, and explains that it ran out", GATE, async () => {
     const queue = { offer_timeout: "5s", max_missed_offers: 1, reoffer_after: "1h" };
     const [agent] = await office.hire("missed", ["Otto"], { queue });
     const desk = await office.signIn(agent);
@@ -435,7 +435,7 @@ test.describe("the desk", () => {
     await desk.waitForPresence("AVAILABLE");
   });
 
-  test("offers overtime off shift, and reminds of a break", async () => {
+  test("offers overtime off shift, and reminds of a break", GATE, async () => {
     const settings = { workspace: { break_after: "1s" }, ...planShift("late", 5, 9) };
     const [agent] = await office.hire("night", ["Noor"], settings);
     const desk = await office.startWork(agent);
@@ -454,7 +454,7 @@ test.describe("the desk", () => {
     ["de-DE", "ltr", "Annehmen", "Wo bleibt meine Bestellung?"],
     ["ja-JP", "ltr", "対応する", "注文した商品が届きません"],
   ]) {
-    test(`speaks ${locale}`, async () => {
+    test(`speaks ${locale}`, GATE, async () => {
       const [agent] = await office.hire(locale.toLowerCase(), ["Sam"], planShift("mid", -2, 6));
       const desk = await office.startWork(agent, { locale });
       await office.addChat(question, { time_zone: "Africa/Cairo" });

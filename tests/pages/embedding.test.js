@@ -5,7 +5,7 @@ import { ALL_COOKIES, NO_COOKIES, inspect, openPage, useProfile } from "./harnes
 import { findNoonZone } from "./harness/clock.js";
 import { bundleReact } from "./harness/guide.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
@@ -49,7 +49,7 @@ test.describe("the widget on a website", () => {
   });
 
   for (const kind of ["normal", "private"]) {
-    test(`follows to another subdomain with chat, panel and draft in a ${kind} window`, async () => {
+    test(`takes chat, panel and draft to a subdomain in a ${kind} window`, GATE, async () => {
       const browser = kind === "normal" ? useProfile(shop.cluster, ALL_COOKIES) : shop.browser;
       const { visitor } = await shop.startChat({ browser, site: { host: "www.shop.test" } });
       const { page } = visitor;
@@ -67,7 +67,7 @@ test.describe("the widget on a website", () => {
     });
   }
 
-  test("keeps a draft from before the first message", async () => {
+  test("keeps a draft from before the first message", GATE, async () => {
     await shop.openQueue();
     const { page, field } = await shop.visit();
     await field.fill("Half a sen");
@@ -76,7 +76,7 @@ test.describe("the widget on a website", () => {
     assert.equal(await (await Visitor.findWidget(page)).field.inputValue(), "Half a sen");
   });
 
-  test("counts unread messages on the button and in the tab's title", async () => {
+  test("counts unread messages on the button and in the tab's title", GATE, async () => {
     const { visitor, agent } = await shop.startChat();
     const { page, launcher } = visitor;
     await visitor.click("Minimise");
@@ -107,7 +107,7 @@ test.describe("the widget on a website", () => {
     await expect(visitor.page).toHaveTitle("(1) Shop");
   });
 
-  test("shows a badge for an answer in a chat that closed while the visitor was away", async () => {
+  test("shows a badge for an answer in a chat that closed in the meantime", GATE, async () => {
     const { visitor, agent } = await shop.startChat({ timezoneId: findNoonZone() });
     const context = visitor.page.context();
     await visitor.page.close();
@@ -125,7 +125,7 @@ test.describe("the widget on a website", () => {
     await expect(page).toHaveTitle("Shop");
   });
 
-  test("keeps one chat for the life of the page if all cookies are blocked", async () => {
+  test("keeps one chat for the life of the page if all cookies are blocked", GATE, async () => {
     const [agent] = await shop.openQueue();
     const visitor = await shop.visit({ browser: useProfile(shop.cluster, NO_COOKIES) });
     for (const text of ["One", "Two", "Three"]) await visitor.say(text);
@@ -142,7 +142,7 @@ test.describe("the widget on a website", () => {
     assert.deepEqual(await visitor.page.context().cookies(), []);
   });
 
-  test("leaves a page unharmed that React hydrates as a whole", async () => {
+  test("leaves a page unharmed that React hydrates as a whole", GATE, async () => {
     await shop.openQueue();
     const { origin } = shop.cluster;
     const page = await openPage(shop.browser);
@@ -171,7 +171,7 @@ test.describe("the widget on a website", () => {
     await (await Visitor.openWidget(page)).waitForText("How can we help?");
   });
 
-  test("reads its options from the script's address", async () => {
+  test("reads its options from the script's address", GATE, async () => {
     await shop.openQueue();
     const site = { data: { widget: "" }, query: "?widget=shop&language=sv" };
     const visitor = await shop.visit({ site });
@@ -179,7 +179,7 @@ test.describe("the widget on a website", () => {
     assert.match(await visitor.launcher.textContent(), /Chatta/);
   });
 
-  test("says in the console why it shows no button", async () => {
+  test("says in the console why it shows no button", GATE, async () => {
     await shop.openQueue();
     const page = await openPage(shop.browser, { expectedErrors: /^Meridian chat: / });
     for (const [site, reason] of [
@@ -220,7 +220,7 @@ test.describe("the widget on a website", () => {
     }
   });
 
-  test("starts one chat from two tabs", async () => {
+  test("starts one chat from two tabs", GATE, async () => {
     await shop.openQueue();
     const first = await shop.visit();
     const tab = await first.page.context().newPage();
@@ -231,7 +231,7 @@ test.describe("the widget on a website", () => {
     assert.equal((await shop.listChats()).length, 1);
   });
 
-  test("survives hostile styles and a swapped body", async () => {
+  test("survives hostile styles and a swapped body", GATE, async () => {
     const head = `<style>
       * { font-size: 3px !important; transform: scale(0.5) !important; }
       html { transform: none !important; }
@@ -246,7 +246,7 @@ test.describe("the widget on a website", () => {
     assert.equal((await visitor.page.locator("iframe").boundingBox()).width, 380);
   });
 
-  test("returns with its draft if the site replaces the body", async () => {
+  test("returns with its draft if the site replaces the body", GATE, async () => {
     const { visitor } = await shop.startChat();
     await visitor.field.fill("Half a sen");
     await visitor.page.evaluate(() => (document.body = document.createElement("body")));
@@ -255,7 +255,7 @@ test.describe("the widget on a website", () => {
     assert.equal(await returned.field.inputValue(), "Half a sen");
   });
 
-  test("works on an isolated page with a strict content security policy", async () => {
+  test("works on an isolated page with a strict content security policy", GATE, async () => {
     const { origin } = shop.cluster;
     const headers = {
       "content-security-policy": `default-src 'none'; script-src ${origin}; frame-src ${origin}; require-trusted-types-for 'script'`,
@@ -294,7 +294,7 @@ test.describe("the widget on a website", () => {
     assert.match(request.failure().errorText, /BLOCKED/);
   });
 
-  test("rejects a forged or expired identity", async () => {
+  test("rejects a forged or expired identity", GATE, async () => {
     await shop.openQueue({ widget });
     const otherKeys = generateKeyPairSync("ec", { namedCurve: "P-256" });
     for (const flaw of [{ key: otherKeys.privateKey }, { seconds: -3600 }]) {

@@ -4,7 +4,7 @@ import { NETWORK_ERRORS, openPage } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
@@ -64,7 +64,7 @@ test.describe("pages that change their node", () => {
     return { desk, visitor };
   }
 
-  test("gives a new visitor a chat while the first node is silent, and keeps it", async () => {
+  test("gives a new visitor a chat if the first node is silent, and keeps it", GATE, async () => {
     await office.hire("dark", ["Bruno"]);
     eu.network.freeze();
     const page = await browse();
@@ -89,7 +89,7 @@ test.describe("pages that change their node", () => {
     await waitForCookies(page, "__Host-chat-shop", []);
   });
 
-  test("opens the chat if the button's node fell silent before the click", async () => {
+  test("opens the chat if the button's node fell silent before the click", GATE, async () => {
     await office.hire("click", ["Bruno"]);
     const page = await browse({ origins: [eu.origin] });
     await page.locator("meridian-chat button").waitFor();
@@ -106,7 +106,7 @@ test.describe("pages that change their node", () => {
     assert.equal(await (await Visitor.findWidget(page)).field.inputValue(), "A draft");
   });
 
-  test("carries a chat with files, pictures and links past silent nodes", async () => {
+  test("carries a chat with files, pictures and links past silent nodes", GATE, async () => {
     const { desk, visitor } = await startChat("silent", { agent: { picture: PICTURE } });
     const findStream = recordStreams(visitor.page);
     eu.network.freeze();
@@ -195,7 +195,7 @@ test.describe("pages that change their node", () => {
     assert.equal((await post(page, `${us.origin}/desk/redeem`, ticket)).status, 401);
   });
 
-  test("moves a wallboard to the nearest node, and on when that fails", async () => {
+  test("moves a wallboard to the nearest node, and on when that fails", GATE, async () => {
     const key = await office.cluster.createKey("wall", "wallboard");
     const page = await openPage(office.browser, faulty);
     // The page compares the nodes only once. A busy machine must not make a far one look nearest.
@@ -229,7 +229,7 @@ test.describe("pages that change their node", () => {
     await (await Visitor.openWidget(visitor.page)).waitForThread([...texts, "All here"]);
   });
 
-  test("forgets the origin of a removed node", async () => {
+  test("forgets the origin of a removed node", GATE, async () => {
     if (office.cluster.nodes.includes(eu)) await office.cluster.kill(eu);
     await office.cluster.run("cluster", "members", "delete", `${eu.id}`, "--yes");
     // A page that loads before the list changes still probes the dead node.
@@ -254,7 +254,7 @@ test.describe("a desk that changes its node, with an identity provider", () => {
     flags: (shared) => [...(oidcFlags ??= provider.register(shared)), "--oidc-domain=acme.example"],
   });
 
-  test("signs in by OIDC from any node, and out on all, even a dark one", async () => {
+  test("signs in by OIDC from any node, and out on all, even a dark one", GATE, async () => {
     const [eu, us] = office.cluster.nodes;
     await office.hire("company", ["Bruno"]);
     const desk = await office.createDesk({

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
@@ -12,7 +12,7 @@ const listNumbers = (length) => Array.from({ length }, (_, index) => `${index}`)
 test.describe("the widget on a bad network", () => {
   const shop = new Shop({ flags });
 
-  test("notices a freeze of 30 s and catches up", async () => {
+  test("notices a freeze of 30 s and catches up", GATE, async () => {
     const { visitor, agent } = await shop.startChat(faulty);
     shop.cluster.network.freeze();
     const freeze = sleep(30_000);
@@ -45,7 +45,7 @@ test.describe("the widget on a bad network", () => {
     assert.deepEqual(await agent.listTexts(), listNumbers(3));
   });
 
-  test("replaces a stream that is alive and delivers nothing", async () => {
+  test("replaces a stream that is alive and delivers nothing", GATE, async () => {
     await shop.openQueue();
     const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
@@ -123,7 +123,7 @@ test.describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello"]);
   });
 
-  test("keeps a stream whose node has announced a longer silence", async () => {
+  test("keeps a stream whose node has announced a longer silence", GATE, async () => {
     await shop.openQueue();
     const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
@@ -151,7 +151,7 @@ test.describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello"]);
   });
 
-  test("shows the newest messages after a long break, and the others on demand", async () => {
+  test("shows the newest messages after a long break, and the others on demand", GATE, async () => {
     const { visitor, agent } = await shop.startChat(faulty);
     shop.cluster.network.refuse();
     const texts = listNumbers(220);
@@ -166,7 +166,7 @@ test.describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello", ...texts]);
   });
 
-  test("sends all that missed the end of a chat to the next one, in order", async () => {
+  test("sends all that missed the end of a chat to the next one, in order", GATE, async () => {
     const { visitor, agent } = await shop.startChat({
       expectedErrors: /net::ERR_|status of 400/,
     });
@@ -180,7 +180,7 @@ test.describe("the widget on a bad network", () => {
     assert.deepEqual(await agent.listTexts(), listNumbers(4));
   });
 
-  test("sends on the next page what this one could not, and stores it once", async () => {
+  test("sends on the next page what this one could not, and stores it once", GATE, async () => {
     const { visitor, agent } = await shop.startChat(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
@@ -217,24 +217,5 @@ test.describe("the widget on a bad network", () => {
 
     await visitor.click("Try again");
     await visitor.waitForThread(["Hello", "My order is 77"]);
-  });
-});
-
-test.describe("the widget on a leader", () => {
-  const shop = new Shop({ size: 3, flags });
-
-  test("loses and repeats nothing if that node is killed while the visitor writes", async () => {
-    const { cluster } = shop;
-    const leader = await cluster.findLeader();
-    cluster.prefer(leader);
-    const { visitor, agent } = await shop.startChat(faulty);
-    for (const text of listNumbers(8)) {
-      await visitor.say(text);
-      if (text === "3") await cluster.kill(leader);
-    }
-    const texts = ["Hello", ...listNumbers(8)];
-    await eventually(async () => assert.deepEqual(await agent.listTexts(), texts));
-    await agent.say("All here");
-    await visitor.waitForThread([...texts, "All here"]);
   });
 });

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 /** Picks a file, given by its path or by its name and content. */
 async function choose(visitor, name, content) {
@@ -43,7 +43,7 @@ test.describe("files in the widget", () => {
   });
 
   for (const isEnded of [false, true]) {
-    test(`keeps a file's place in the queue${isEnded ? " while the chat ends" : ""}`, async () => {
+    test(`keeps a file's place in line${isEnded ? " as the chat ends" : ""}`, GATE, async () => {
       const expectedErrors = /net::ERR_|status of 400/;
       const { visitor, agent } = await shop.startChat({ expectedErrors });
       shop.cluster.network.refuse();
@@ -58,7 +58,7 @@ test.describe("files in the widget", () => {
     });
   }
 
-  test("starts a chat with a pasted screenshot, and shows its preview", async () => {
+  test("starts a chat with a pasted screenshot, and shows its preview", GATE, async () => {
     await shop.openQueue();
     const visitor = await shop.visit({ permissions: ["clipboard-read", "clipboard-write"] });
     const { page, frame } = visitor;
@@ -80,7 +80,7 @@ test.describe("files in the widget", () => {
     await inspect(frame, "widget-picture");
   });
 
-  test("takes a phone's photo, and names the reason and limit of a refusal", async () => {
+  test("takes a phone's photo, and names the reason and limit of a refusal", GATE, async () => {
     const { visitor } = await shop.startChat();
     await attach(visitor, "photo.heif", "A photo");
     await visitor.frame.getByRole("link", { name: "photo.heif" }).waitFor();
@@ -97,14 +97,14 @@ test.describe("files in the widget", () => {
     await inspect(visitor.frame, "widget-file-refused");
   });
 
-  test("sends a file with a very long name", async () => {
+  test("sends a file with a very long name", GATE, async () => {
     const { visitor } = await shop.startChat();
     await attach(visitor, `${"請求書".repeat(60)}.txt`, "Two charges");
     await visitor.frame.getByRole("link", { name: /^請求書.*….*請求書\.txt$/ }).waitFor();
     await inspect(visitor.frame, "widget-long-file-name");
   });
 
-  test("offers to try again if uploads keep breaking, and sends what follows", async () => {
+  test("offers to try again if uploads keep breaking, and sends what follows", GATE, async () => {
     const { visitor } = await shop.startChat({ expectedErrors: NETWORK_ERRORS });
     await visitor.page.route(/attachments/, (route) => route.abort());
     await attach(visitor, "one.txt", "1");
@@ -118,7 +118,7 @@ test.describe("files in the widget", () => {
     await visitor.waitForThread(["Hello", "Did you get them?", "one.txt · 1 kB", "two.txt · 1 kB"]);
   });
 
-  test("saves the transcript", async () => {
+  test("saves the transcript", GATE, async () => {
     const { visitor, agent } = await shop.startChat();
     await agent.say("It is refunded");
     await visitor.click("Menu");

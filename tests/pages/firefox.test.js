@@ -4,7 +4,7 @@ import { join } from "node:path";
 import puppeteer from "puppeteer-core";
 import { PICTURES, findProgram } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 
 /** Starts Firefox with an empty profile until the test ends. Every host name is the loopback. */
@@ -70,7 +70,7 @@ function savePicture(page, name) {
   return page.screenshot({ path: join(PICTURES, `${name}.png`) });
 }
 
-test.describe("Firefox", () => {
+test.describe("Firefox", GATE, () => {
   const office = new Office({ size: 2, nodeUrls: true });
 
   test("carries a chat between widget and desk, across a silent node, a page load and a close", async () => {

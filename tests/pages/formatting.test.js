@@ -4,7 +4,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const MARKDOWN = "TEXT_FORMAT_MARKDOWN";
@@ -108,7 +108,7 @@ test.describe("formatted messages", () => {
     await inspect(desk.page, "desk-formatted", "#thread");
   });
 
-  test("sends signs as typed, unless the agent has seen their formatting", async () => {
+  test("sends signs as typed, unless the agent has seen their formatting", GATE, async () => {
     await office.cluster.apply({ saved_replies: [{ id: "sum", text: "- 5.00 **off**" }] });
     const { desk, visitor } = await startChat("typed");
     const newest = visitor.frame.locator("[role=log] .bubble .text").last();
@@ -156,7 +156,7 @@ test.describe("formatted messages", () => {
     });
   });
 
-  test("writes the signs by buttons and keys", async () => {
+  test("writes the signs by buttons and keys", GATE, async () => {
     const { desk, visitor } = await startChat("buttons");
     const rows = [
       { text: "so sorry now", from: 3, to: 9, keys: ["Control+b"], right: "so **sorry** now" },
@@ -185,7 +185,7 @@ test.describe("formatted messages", () => {
   });
 
   for (const author of ["agent", "bot", "visitor"]) {
-    test(`shows hostile texts from the ${author} whole and harmless`, async () => {
+    test(`shows hostile texts from the ${author} whole and harmless`, GATE, async () => {
       const [agentId] = await office.hire(`hostile-${author}`, ["Bruno"], {
         agent: { capacity: 20, ...(author === "bot" && { bot: true }) },
       });

@@ -13,7 +13,7 @@ import {
   publishReact,
 } from "./harness/guide.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** The files that print the snippet. A website's policy allows the stub by its hash. */
@@ -21,6 +21,9 @@ const SNIPPET_FILES = [
   "cli/src/snippet.rs",
   "node/helpdesk/pages/manage/settings/widget/snippet.js",
 ];
+
+/** The sections whose examples run in CI. */
+const MAIN_SECTIONS = ["Add it to a website", "Allow it in a content security policy"];
 
 test.describe("the widget's guide", () => {
   const shop = new Shop();
@@ -228,5 +231,7 @@ test.describe("the widget's guide", () => {
   });
 
   for (const [heading, check] of Object.entries(checks))
-    test(heading, () => check(...EXAMPLES.get(heading)));
+    test(heading, MAIN_SECTIONS.includes(heading) ? {} : GATE, () =>
+      check(...EXAMPLES.get(heading)),
+    );
 });

@@ -4,7 +4,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const OFFICES = [
@@ -165,7 +165,7 @@ test.describe("the hand-over", () => {
     await expect(situation).toContainText("It is handed over, so a colleague then gets it.");
   });
 
-  test("applies the preselection, except where the agent types", async () => {
+  test("applies the preselection, except where the agent types", GATE, async () => {
     const ids = await setShifts("typing", [AT_WORK]);
     const yui = await office.startWork(ids[0], RESUMING);
     const visitor = await office.visit();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
@@ -57,7 +57,7 @@ test.describe("the visitor's identity", () => {
     assert.equal((await shop.listChats()).length, 2);
   });
 
-  test("empties the widget if the page has another token, even without reset()", async () => {
+  test("empties the widget if the page has another token, even without reset()", GATE, async () => {
     const { page, frame } = await writeAs(signVisitor("alice-2"));
     await page.evaluate((token) => meridianChat.identify(token), signVisitor("bob-2"));
     await eventually(() => assert.ok(frame.isDetached()));
@@ -79,7 +79,7 @@ test.describe("the visitor's identity", () => {
     "on the next page": (page, visitor) => page.goto(shop.website.publish({ data: { visitor } })),
     "by identify()": (page, token) => page.evaluate((token) => meridianChat.identify(token), token),
   })) {
-    test(`continues the chat after a sign-in ${way}`, async () => {
+    test(`continues the chat after a sign-in ${way}`, GATE, async () => {
       const { page } = await writeAs(undefined, { expectedErrors: /status of 40[13]/ });
       const token = signVisitor(way, { name: "Ana Lima" });
       await signIn(page, token);
@@ -98,7 +98,7 @@ test.describe("the visitor's identity", () => {
     });
   }
 
-  test("asks the website for a new token when one is rejected", async () => {
+  test("asks the website for a new token when one is rejected", GATE, async () => {
     await shop.openQueue({ widget });
     const head = `<script>tokens = []; fetchToken = async () => tokens.pop() ?? "${signVisitor("cleo")}"</script>`;
     const site = { head, data: { "visitor-function": "fetchToken" } };
@@ -119,7 +119,7 @@ test.describe("the visitor's identity", () => {
     await visitor.waitForThread(["Hello", "Still me"]);
   });
 
-  test("asks only a few times if the website's function returns another token each time", async () => {
+  test("asks only a few times if the website returns another token each time", GATE, async () => {
     await shop.openQueue({ widget });
     const tokens = Array.from({ length: 8 }, () => signVisitor("dan"));
     const head = `<script>tokens = ${JSON.stringify(tokens)}; fetchToken = () => tokens.pop()</script>`;
@@ -131,7 +131,7 @@ test.describe("the visitor's identity", () => {
     assert.ok(await visitor.page.evaluate(() => tokens.length >= 4));
   });
 
-  test("completes a sign-out on the next page if the site leaves at once", async () => {
+  test("completes a sign-out on the next page if the site leaves at once", GATE, async () => {
     const { page } = await writeAs(undefined, { expectedErrors: /net::ERR_/ });
     shop.cluster.network.refuse();
     await page.evaluate(() => void meridianChat.reset());

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Counts a page's tones. Playwright's own scripts activate a page, so only a click does here. */
@@ -83,7 +83,7 @@ test.describe("the inbox", () => {
     assert.equal((await pat.read()).agentId, colleague);
   });
 
-  test("keeps its lists live over one stream, and gives them addresses", async () => {
+  test("keeps its lists live over one stream, and gives them addresses", GATE, async () => {
     const [owner, reader] = await office.hire("lists", ["Yui Sato", "Bruno"], {
       queue: { name: "Lamps" },
       agent: { capacity: 2 },
@@ -156,7 +156,7 @@ test.describe("the inbox", () => {
     });
   });
 
-  test("finds a chat by its id and by its nickname, in the reader's language", async () => {
+  test("finds a chat by its id and by its nickname, in the reader's language", GATE, async () => {
     await office.hire("nicknames", []);
     const { chatId } = await office.addChat("Anonymous");
     await office.addChat("Another");
@@ -175,7 +175,7 @@ test.describe("the inbox", () => {
     }
   });
 
-  test("marks an unverified text in offers and rows", async () => {
+  test("marks an unverified text in offers and rows", GATE, async () => {
     const [agent] = await office.hire("doubts", ["Bruno"]);
     // Playwright cannot rewrite a running stream. The email tests have a real forgery.
     const prepare = (page) =>
@@ -199,7 +199,7 @@ test.describe("the inbox", () => {
     assert.equal(await desk.rows.filter({ hasText: "Unverified" }).count(), 1);
   });
 
-  test("says that it is muted, and rings until the agent answers", async () => {
+  test("says that it is muted, and rings until the agent answers", GATE, async () => {
     const [agent] = await office.hire("sounds", ["Bruno"]);
     const prepare = (page) => page.addInitScript(recordTones);
     const desk = await office.startWork(agent, { prepare });
@@ -254,7 +254,7 @@ test.describe("the inbox", () => {
     });
   });
 
-  test("accepts by a key while the agent types, and moves no words", async () => {
+  test("accepts by a key while the agent types, and moves no words", GATE, async () => {
     const [agent] = await office.hire("typing", ["Bruno"]);
     const desk = await office.startWork(agent);
     const { page } = desk;

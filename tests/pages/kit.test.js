@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { inspect } from "./harness/browser.js";
 import { loadModules } from "./harness/modules.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 /** Draws `Wait` for waits of these ages with a target of two minutes. It runs in the page. */
 function drawWaits([{ h, render, Wait, now }, ages]) {
@@ -17,7 +17,7 @@ function drawWaits([{ h, render, Wait, now }, ages]) {
   });
 }
 
-test.describe("the desk's kit", () => {
+test.describe("the desk's kit", GATE, () => {
   const office = new Office();
 
   test("shows a wait with units, and its urgency by shape and in words", async () => {

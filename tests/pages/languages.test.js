@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { inspect, savePictures } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HELP = "help@acme.example";
@@ -44,7 +44,7 @@ test.describe("the language of a visitor's words", () => {
     await savePictures(sol.page, "language-why-you");
   });
 
-  test("leaves an English question with a pasted error to the English speaker", async () => {
+  test("leaves an English question with a pasted error to the English speaker", GATE, async () => {
     const [ben] = await hireTeam("pasted");
     const visitor = await office.visit({ locale: "en-US" });
     await visitor.say(
@@ -57,7 +57,7 @@ test.describe("the language of a visitor's words", () => {
     assert.match(await explainChat(), /languages +en-US \(from the visitor's browser\)/);
   });
 
-  test("keeps the language that the visitor has chosen", async () => {
+  test("keeps the language that the visitor has chosen", GATE, async () => {
     const [ben] = await hireTeam("chosen");
     const visitor = await office.visit({ locale: "en-US" });
     await visitor.click("Menu");
@@ -70,7 +70,7 @@ test.describe("the language of a visitor's words", () => {
     assert.match(await explainChat(), /languages +en \(from the visitor's choice\)/);
   });
 
-  test("moves the chat from an owner who has not begun to answer", async () => {
+  test("moves the chat from an owner who has not begun to answer", GATE, async () => {
     const [ben, sol] = await hireTeam("later");
     const visitor = await office.visit({ locale: "en-US" });
     await visitor.say("Hola");
@@ -82,7 +82,7 @@ test.describe("the language of a visitor's words", () => {
     assert.doesNotMatch(await explainChat(), /transferred/);
   });
 
-  test("offers one click to an owner who has begun to type", async () => {
+  test("offers one click to an owner who has begun to type", GATE, async () => {
     const [ben, sol] = await hireTeam("typed");
     const visitor = await office.visit({ locale: "en-US" });
     await visitor.say("Hola");
@@ -123,7 +123,7 @@ test.describe("the language of an email", () => {
     return office.cluster.call("EmailService/ReceiveEmail", { message });
   }
 
-  test("is reported although nobody speaks it, and the email is served", async () => {
+  test("is reported although nobody speaks it, and the email is served", GATE, async () => {
     const workspace = openAddress("german");
     const [ben] = await office.hire("german", ["Ben"], { agent: speak("en"), workspace });
     const desk = await office.startWork(ben);
@@ -141,7 +141,7 @@ test.describe("the language of an email", () => {
     });
   });
 
-  test("has the form of its header, so Taipei need not wait for Shanghai", async () => {
+  test("has the form of its header, so Taipei need not wait for Shanghai", GATE, async () => {
     const { agent: later, schedules } = planShift("shanghai", 9, 17);
     const each = [speak("zh-TW"), { ...speak("zh-CN"), ...later }];
     const workspace = openAddress("chinese");

@@ -6,7 +6,7 @@ import { createServer, request } from "node:https";
 import { pipeline } from "node:stream";
 import { ALL_COOKIES, NETWORK_ERRORS, useProfile } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Removes the cookies from a node's responses until the test ends. */
@@ -43,7 +43,7 @@ async function dropCookies(cluster, node) {
 
 const readToken = (frame) => frame.evaluate(() => localStorage.getItem("/embed/shop"));
 
-test.describe("the widget's token", () => {
+test.describe("the widget's token", GATE, () => {
   const shop = new Shop({ size: 2, nodeUrls: true, flags: () => ["--attachments=files"] });
 
   test("keeps the chat without cookies: on other pages, tabs and nodes", async () => {

@@ -3,7 +3,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const AGENTS = 60;
@@ -122,7 +122,7 @@ test.describe("the page Now", () => {
     });
   });
 
-  test("has one line for an agent's forgotten chats, and one for an empty office", async () => {
+  test("has a line for an agent's forgotten chats, and one for an empty office", GATE, async () => {
     const { cluster } = office;
     const { schedules } = planShift("today", -1, 1);
     const queue = { idle_warning: "0s", idle_timeout: "1s" };
@@ -220,7 +220,7 @@ test.describe("the page Now, behind another helpdesk", () => {
 test.describe("the page Now, for one office without live chat", () => {
   const office = new Office();
 
-  test("leaves out the figures that need a second office or a widget", async () => {
+  test("leaves out the figures that need a second office or a widget", GATE, async () => {
     // The office closes within its last half hour, and has nobody to hand over to.
     const { agent, schedules } = planShift("late", -6, 0.49);
     const queue = { backlog_target: "1s" };

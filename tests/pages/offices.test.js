@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { inspect, openPage, savePictures } from "./harness/browser.js";
 import { Desk, LATE_CALLS } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 
 const HOUR_MS = 3_600_000;
@@ -15,7 +15,7 @@ function readClock(office, hours) {
   return time.toLocaleString("sv", { timeZone: ZONES[office] }).slice(0, 16).split(" ");
 }
 
-test.describe("an empty cluster", () => {
+test.describe("an empty cluster", GATE, () => {
   const trial = new Trial("--empty");
   const read = async () => (await trial.call("AdminService/GetConfiguration", {})).configuration;
 

@@ -8,7 +8,7 @@ import { NETWORK_ERRORS, openPage } from "./harness/browser.js";
 import { STUB, TAG, publishExample } from "./harness/guide.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { expect, onTestEnd, test } from "./harness/test.js";
+import { GATE, expect, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { holdTimeouts } from "./harness/website.js";
 
@@ -70,7 +70,7 @@ test.describe("a passer-by", () => {
   });
 
   for (const fault of ["freeze", "refuse"]) {
-    test(`gets the button and the chat in time if a cached tag's node does ${fault}`, async () => {
+    test(`gets button and chat in time if a cached tag's node does ${fault}`, GATE, async () => {
       const page = await viewLaterPage((network) => network[fault]());
       // The other second is for the round trips.
       await page.evaluate(() => window.passTime(1000));
@@ -100,7 +100,7 @@ test.describe("a passer-by", () => {
     assert.equal(ended.filter((url) => url === `${nodes[1].origin}/widget.js`).length, 1);
   });
 
-  test("gets the button if a consent manager runs the stub after the tags have loaded", async () => {
+  test("gets the button if a consent manager runs the stub after the tags", GATE, async () => {
     const page = await openPage(office.browser);
     const snippet = formatTags().replaceAll("<link", '<link onload="this.title = 1"');
     await page.goto(publishExample(office, "", { snippet }));
@@ -110,7 +110,7 @@ test.describe("a passer-by", () => {
     await findButton(page).waitFor();
   });
 
-  test("does not wait for a far node's frame because its tag was cached", async () => {
+  test("does not wait for a far node's frame because its tag was cached", GATE, async () => {
     const page = await viewFirstPage({ origins: [nodes[0].origin] });
     await page.addScriptTag({ url: `${nodes[1].origin}/widget.js` });
     nodes[0].network.freeze();
@@ -146,7 +146,7 @@ test.describe("a node that is full of visitors", () => {
     return response.on("error", () => {});
   }
 
-  test("still lets an agent sign in and answer", async () => {
+  test("still lets an agent sign in and answer", GATE, async () => {
     const [agentId] = await office.hire("lamps", ["Bruno"]);
     const key = await office.createKey(agentId);
     const start = { requestId: randomUUID(), queueId: "lamps", languages: ["en"], topic: "Hello" };

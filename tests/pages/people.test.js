@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 const TEAM = new URL("../../deploy/examples/team.yaml", import.meta.url);
 
@@ -132,7 +132,7 @@ test.describe("the team editor", () => {
     assert.deepEqual([agents[0].capacity, absences.length], [2, 1]);
   });
 
-  test("adds many people, skips the known ones, and renews their links", async () => {
+  test("adds many people, skips the known ones, and renews their links", GATE, async () => {
     await office.cluster.apply(FILE);
     const desk = await office.signIn("sara", { role: "supervisor" });
     const { page, dialog } = desk;
@@ -168,7 +168,7 @@ test.describe("the team editor", () => {
     await dialog.getByRole("button", { name: "Copy the link for Aiko" }).waitFor();
   });
 
-  test("lets an operator confirm the addresses that a former supervisor entered", async () => {
+  test("lets an operator confirm addresses that a former supervisor entered", GATE, async () => {
     const { cluster } = office;
     await cluster.apply({ ...FILE, agents: [{ id: "sara", name: "Sara", team: "tokyo" }] });
     const sara = await office.signIn("sara", { role: "supervisor" });
@@ -229,7 +229,7 @@ test.describe("the example team", () => {
     return link;
   }
 
-  test("gets access from an operator, and shows a supervisor only what works", async () => {
+  test("gets access from an operator, and shows a supervisor only what works", GATE, async () => {
     const operator = await office.signIn("kim", { role: "operator", expectedErrors });
     await operator.click("People");
     await operator.click("Sign-in link", findRow(operator, "Ana"));

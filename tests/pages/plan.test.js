@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { inspect, listViolations, openPage } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Desk } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { TIMEOUT_MS } from "./harness/wait.js";
 
@@ -38,7 +38,7 @@ async function upload(desk, text) {
 test.describe("plans of the example week", () => {
   const trial = new Trial("--one-node");
 
-  test("predicts the week without one of its offices, and with twice the chats", () => {
+  test("predicts the week without one of its offices, and with twice the chats", GATE, () => {
     const plan = (...options) => trial.run(["plan", ...options]);
 
     const { stdout, stderr } = plan("--without", "region=dublin", "-o", "json");
@@ -145,7 +145,7 @@ test.describe("plans of the example week", () => {
 test.describe("plans without a history", () => {
   const trial = new Trial("--one-node", "--no-example");
 
-  test("asks for a forecast, names its faulty line, and plans the example", async () => {
+  test("asks for a forecast, names its faulty line, and plans the example", GATE, async () => {
     const desk = await openStaffing(trial);
     const { page } = desk;
     await desk.click("Calculate");

@@ -9,7 +9,7 @@ import { NETWORK_ERRORS } from "./harness/browser.js";
 import { formatDefaultSite, startNginx, waitForProxy } from "./harness/nginx.js";
 import { Office } from "./harness/office.js";
 import { Shop } from "./harness/shop.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 
 const EXAMPLES = new URL("../../deploy/examples/", import.meta.url);
 /** HAProxy's port. Those of nginx follow it. Other tests use higher ports. */
@@ -132,7 +132,7 @@ function testFaults(shop, startProxy) {
     await talk(visitor, agent);
   });
 
-  test("leaves a killed node for the nearer backup", async () => {
+  test("leaves a killed node for the nearer backup", GATE, async () => {
     const { node, visitor, agent } = await startChat();
 
     await shop.cluster.kill(node);
@@ -146,7 +146,7 @@ test.describe("the example for HAProxy", () => {
   const flags = () => ["--trusted-proxies=127.0.0.1"];
   const shop = new Shop({ size: 3, flags });
 
-  test("brings open streams back to the nearest node", async () => {
+  test("brings open streams back to the nearest node", GATE, async () => {
     const { cluster } = shop;
     await startHaproxy(cluster);
     const { visitor } = await shop.startChat({ expectedErrors });
@@ -169,7 +169,7 @@ test.describe("the example for nginx", () => {
   const flags = () => ["--trusted-proxies=127.0.0.1", "--attachments=files"];
   const shop = new Shop({ size: 3, flags });
 
-  test("takes a large file", async () => {
+  test("takes a large file", GATE, async () => {
     await startNginxExample(shop.cluster);
     const { visitor, agent } = await shop.startChat({ expectedErrors });
     const status = await visitor.frame.evaluate(async (chatId) => {
@@ -212,7 +212,7 @@ test.describe("nginx with its defaults", () => {
     return counts.polls;
   }
 
-  test("streams through one", async () => {
+  test("streams through one", GATE, async () => {
     const { cluster } = office;
     const [port] = NGINX_PORTS;
     await startNginx(cluster, port, formatDefaultSite(cluster, port, cluster.nodes[0].port));

@@ -6,7 +6,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, openPage } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const timezoneId = findNoonZone();
@@ -167,7 +167,7 @@ test.describe("the manager's pages", () => {
     await expectFieldError(page, "Time zone", /does not know/);
   });
 
-  test("shows no figures during a rebuild, and fits a phone in Arabic", async () => {
+  test("shows no figures during a rebuild, and fits a phone in Arabic", GATE, async () => {
     let isRebuilding = true;
     const prepare = (page) =>
       page.route("**/*ReportService/GetDemand", (route) =>
@@ -184,7 +184,7 @@ test.describe("the manager's pages", () => {
     await inspect(page, "reports-ar-phone");
   });
 
-  test("puts today's totals on the wallboard", async () => {
+  test("puts today's totals on the wallboard", GATE, async () => {
     const page = await openPage(office.browser, { timezoneId });
     const key = await office.cluster.createKey("wall", "wallboard");
     await page.goto(`${office.cluster.origin}/wall#key=${key}`);

@@ -5,7 +5,7 @@ import { inspect } from "./harness/browser.js";
 import { STUB, TAG, localize, publishExample } from "./harness/guide.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const VIOLET = "rgb(76, 47, 168)";
@@ -144,7 +144,7 @@ test.describe("the settings of widgets", () => {
     });
   });
 
-  test("lets a supervisor invite visitors, but not open another site", async () => {
+  test("lets a supervisor invite visitors, but not open another site", GATE, async () => {
     const desk = await openSection("widget&id=shop", "supervisor");
     const { page } = desk;
 

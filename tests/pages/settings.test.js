@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { inspect, listViolations } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const POLICY = new URL("../../deploy/examples/policy.yaml", import.meta.url);
@@ -96,7 +96,7 @@ test.describe("the settings", () => {
 
   test.beforeAll(() => office.cluster.apply(readFileSync(POLICY, "utf8")));
 
-  test("finds no change in forms that were edited and edited back", async () => {
+  test("finds no change in forms that were edited and edited back", GATE, async () => {
     const settings = await signIn("olga");
     const forms = [
       ["queues", "sales"],
@@ -232,7 +232,7 @@ test.describe("the settings", () => {
     assert.deepEqual(await read(), original);
   });
 
-  test("loses nothing when two people save at once", async () => {
+  test("loses nothing when two people save at once", GATE, async () => {
     const [first, second] = await Promise.all([signIn("olga"), signIn("otto")]);
     for (const [settings, wrapUp, target] of [
       [first, "10", "21"],
@@ -271,7 +271,7 @@ test.describe("the settings", () => {
     await first.desk.waitForText("was changed again later", first.dialog);
   });
 
-  test("adds a queue with a topic that routes to it, and shows errors at their fields", async () => {
+  test("adds a queue and its topic, and shows errors at their fields", GATE, async () => {
     const settings = await signIn("olga");
     const { desk, dialog, page } = settings;
     async function addObject(section, label, name) {
@@ -323,7 +323,7 @@ test.describe("the settings", () => {
     await settings.bar.waitFor({ state: "detached" });
   });
 
-  test("lets a supervisor change and see only their own, and asks before they leave", async () => {
+  test("limits a supervisor to their own, and asks before they leave", GATE, async () => {
     const settings = await signIn("sara", "supervisor");
     const { desk, page } = settings;
     for (const [section, id] of [["queues", "sales"], ["email"], ["topics"]]) {
@@ -355,7 +355,7 @@ test.describe("the settings", () => {
     assert.doesNotMatch(await settings.rows.innerText(), /Queue Sales\s+(New|Wrap-up)/);
   });
 
-  test("keeps a removed queue apart from a new one with its name", async () => {
+  test("keeps a removed queue apart from a new one with its name", GATE, async () => {
     await office.cluster.apply({ queues: [{ id: "legal", name: "Law", supervisors: ["sara"] }] });
     await office.cluster.run("config", "delete", "queue", "legal", "--yes");
     const settings = await signIn("olga");

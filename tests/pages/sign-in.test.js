@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { inspect } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 test.describe("signing in at the desk through an identity provider", () => {
@@ -55,7 +55,7 @@ test.describe("signing in at the desk through an identity provider", () => {
     assert.equal(await page.evaluate(() => document.cookie), "");
   });
 
-  test("takes a supervisor's name from the provider", async () => {
+  test("takes a supervisor's name from the provider", GATE, async () => {
     const desk = await office.createDesk();
     await desk.page.goto(`${office.cluster.origin}/desk`);
     await desk.click("Use your company account");
@@ -73,7 +73,7 @@ test.describe("signing in at the desk through an identity provider", () => {
 test.describe("signing in at the desk with a key", () => {
   const office = new Office();
 
-  test("shows the name that a supervisor has chosen, or an operator", async () => {
+  test("shows the name that a supervisor has chosen, or an operator", GATE, async () => {
     await office.cluster.run("accounts", "set-name", "s.berg", "S. Berg");
     const desk = await office.signIn("s.berg", { role: "supervisor" });
     await desk.click("S. Berg");
@@ -104,7 +104,7 @@ test.describe("signing in at the desk with a key", () => {
     await desk.waitForText("Hello, Mallory");
   });
 
-  test("says that the browser has dropped the cookie of a sign-in", async () => {
+  test("says that the browser has dropped the cookie of a sign-in", GATE, async () => {
     const { page } = await office.createDesk({ expectedErrors: /status of 401/ });
     const alert = page.getByRole("alert").getByText("This browser did not keep the sign-in");
     await page.route(/\/sign-in/, (route) => route.fulfill({ status: 204 }));
@@ -120,7 +120,7 @@ test.describe("signing in at the desk with a key", () => {
     }
   });
 
-  test("ends a working desk when its sessions are revoked", async () => {
+  test("ends a working desk when its sessions are revoked", GATE, async () => {
     const [agent] = await office.hire("revoked", ["Rui"]);
     const desk = await office.startWork(agent, { expectedErrors: /status of 401/ });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const role = "supervisor";
@@ -57,7 +57,7 @@ test.describe("the supervisor's desk", () => {
     await bruno.waitForText("This chat is no longer yours");
   });
 
-  test("answers, assigns and closes what waits", async () => {
+  test("answers, assigns and closes what waits", GATE, async () => {
     const [agent] = await office.hire("weekend", ["Noor Haddad"]);
     const contactDetails = { name: "Ana Lima" };
     const [invoice, spam] = await Promise.all([
@@ -103,7 +103,7 @@ test.describe("the supervisor's desk", () => {
     await eventually(async () => assert.equal((await noor.accept()).chatId, invoice.chatId));
   });
 
-  test("closes and reopens a queue, and marks stale figures", async () => {
+  test("closes and reopens a queue, and marks stale figures", GATE, async () => {
     await office.hire("legal", ["Lars"], { queue: { name: "Legal", supervisors: ["judge"] } });
     await office.addChat("My contract");
     await office.hire("sales", ["Otto"], { queue: { name: "New customers" } });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -12,7 +12,7 @@ const OFFICES = [
   { id: "us", zone: "America/Denver", hoursLeft: 6, agent: "Dan", visitorZone: "America/New_York" },
 ];
 
-test.describe("three open offices", () => {
+test.describe("three open offices", GATE, () => {
   const team = new Office();
 
   function openOffices(queue) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { savePictures } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const TWICE = "I was charged twice for my order";
@@ -13,7 +13,7 @@ const TOPICS = [
   { id: "parcel", examples: ["Where is my parcel?", "The delivery is late"] },
 ];
 
-test.describe("topics", () => {
+test.describe("topics", GATE, () => {
   const office = new Office();
 
   test("tells agents why they got a chat, and reports the transferred share", async () => {

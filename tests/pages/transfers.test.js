@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 test.describe("the second hop", () => {
@@ -37,7 +37,7 @@ test.describe("the second hop", () => {
     await eventually(async () => assert.equal((await chat.read()).queueId, "skill-billing"));
   });
 
-  test("says beforehand that nobody is there, and tells the visitor when they are", async () => {
+  test("warns that nobody is there, and tells the visitor when they are", GATE, async () => {
     await office.hire("morning", ["Mona"], planShift("morning", 9, 17));
     const [agent] = await office.hire("evening", ["Eve"]);
     const eve = await office.startWork(agent);
@@ -88,7 +88,7 @@ test.describe("the second hop", () => {
     await eventually(async () => assert.equal((await chat.read()).agentId, robin));
   });
 
-  test("brings the answer to Ben's question back to Ben", async () => {
+  test("brings the answer to Ben's question back to Ben", GATE, async () => {
     const [ana, ben] = await hireTeams("question");
     const mail = await office.addBacklogChat("Please refund my order");
     await ana.takeMail("refund my order");
@@ -107,7 +107,7 @@ test.describe("the second hop", () => {
     assert.equal((await mail.read()).queueId, "question-billing");
   });
 
-  test("gives a promise that was handed over before older mail", async () => {
+  test("gives a promise that was handed over before older mail", GATE, async () => {
     const [yuiId, inesId] = await office.hire("promise", ["Yui", "Ines"]);
     const yui = await ScriptedAgent.signOn(office.cluster, yuiId, { pullsMail: true });
     const topics = ["Any news of my lamp?", "Older one", "Older two"];

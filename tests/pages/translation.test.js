@@ -8,7 +8,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { test, useDirectory } from "./harness/test.js";
+import { GATE, test, useDirectory } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const KEY = "key-of-the-translator";
@@ -104,7 +104,7 @@ test.describe("machine translation", () => {
     assert.doesNotMatch(JSON.stringify(stored), /falta/i);
   });
 
-  test("marks slow translations across a leader change, and keeps both texts", async () => {
+  test("marks slow translations across a leader change, and keeps both texts", GATE, async () => {
     const { cluster } = office;
     const [agentId] = await office.hire("records", ["Ida Berg"], translator.configure("2s"));
     const leader = await cluster.findLeader();

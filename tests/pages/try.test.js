@@ -8,7 +8,7 @@ import { BINARIES } from "./harness/cluster.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Desk } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { eventually } from "./harness/wait.js";
 
@@ -141,7 +141,7 @@ test.describe.serial("meridian try", () => {
     });
   });
 
-  test("starts with a week of example chats, and says so", async () => {
+  test("starts with a week of example chats, and says so", GATE, async () => {
     const page = await openPage(trial.browser, { viewport: { width: 1440, height: 1180 } });
     await page.goto(trial.findAddress("supervisor"));
     await page.getByRole("button", { name: "Reports" }).click();
@@ -155,7 +155,7 @@ test.describe.serial("meridian try", () => {
     await page.getByRole("link", { name: /^Received [1-9].* was [1-9]/ }).waitFor();
   });
 
-  test("lets its operator give a person access", async () => {
+  test("lets its operator give a person access", GATE, async () => {
     const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("operator"));
     await page.getByRole("button", { name: "People" }).click();
@@ -169,9 +169,9 @@ test.describe.serial("meridian try", () => {
     await page.getByText("Hello, Jonas Richter").waitFor();
   });
 
-  test("shows the visitor's email, and takes replies", async () => {
-    const [{ chatId }] = (await trial.call("SupervisorService/ListChats", { queueId: "website" }))
-      .chats;
+  test("shows the visitor's email, and takes replies", GATE, async () => {
+    const start = { requestId: "start", queueId: "website", languages: ["en"], topic: "My lamp" };
+    const { chatId } = (await trial.call("VisitorService/StartChat", start)).chat;
     const address = "kim@example.com";
     await trial.call("VisitorService/SetContactDetails", {
       requestId: "a",
@@ -183,7 +183,7 @@ test.describe.serial("meridian try", () => {
     await mailbox.goto(trial.findAddress("mailbox"));
     await trial.call("FileService/EmailTranscript", { requestId: "b", chatId, address });
     const email = mailbox.locator("article", { hasText: "Your chat with" });
-    await email.frameLocator("iframe").getByText("Welcome").waitFor();
+    await email.frameLocator("iframe").getByText("My lamp").waitFor();
     await email.getByLabel("Your reply").fill("Order 77");
     await email.getByRole("button", { name: "Reply" }).click();
     await email.getByText("Your reply is in the chat.").waitFor();
@@ -209,7 +209,7 @@ test.describe.serial("meridian try", () => {
     assert.equal(receive(`${token}0`, unknown), 75);
   });
 
-  test("shows the answer bot on a page of its own", async () => {
+  test("shows the answer bot on a page of its own", GATE, async () => {
     const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("bot"));
     const visitor = await Visitor.openWidget(page);

@@ -10,7 +10,7 @@ import {
 } from "./harness/browser.js";
 import { MovableClock, findNoonZone } from "./harness/clock.js";
 import { Shop } from "./harness/shop.js";
-import { expect, test } from "./harness/test.js";
+import { GATE, expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const ZONES = {
@@ -79,7 +79,7 @@ test.describe("the wallboard", () => {
     return page;
   }
 
-  test("asks for its key once", async () => {
+  test("asks for its key once", GATE, async () => {
     const page = await openScreen({ expectedErrors: /status of 401/ });
     await page.goto(`${cluster.origin}/wall`);
     await page.getByLabel("Key").fill("wrong");
@@ -118,7 +118,7 @@ test.describe("the wallboard", () => {
     await checkBudget({ kilobytes: 85, requests: 6 });
   });
 
-  test("puts the sun where the demo's clock says", async () => {
+  test("puts the sun where the demo's clock says", GATE, async () => {
     const page = await openScreen();
     for (const [hour, inDublin, isLit] of [
       [0, "01:00", (x) => x > 800],
@@ -136,7 +136,7 @@ test.describe("the wallboard", () => {
     }
   });
 
-  test("speaks Arabic, and German on a phone", async () => {
+  test("speaks Arabic, and German on a phone", GATE, async () => {
     const arabic = await showBoard(await openScreen({ locale: "ar-EG" }));
     await arabic.getByRole("button", { name: "جدول" }).waitFor();
     await inspect(arabic, "wall-ar");
@@ -148,7 +148,7 @@ test.describe("the wallboard", () => {
     await inspect(phone, "wall-de-phone");
   });
 
-  test("reloads if a node lacks its files, and if the nodes have a new version", async () => {
+  test("reloads if a node lacks its files, and if the nodes have a new version", GATE, async () => {
     const page = await openScreen({ expectedErrors: /status of 404|net::ERR_/ });
     let missing = 1;
     await page.route("**/wall/main.js", (route) =>
@@ -170,7 +170,7 @@ test.describe("the wallboard", () => {
     });
   });
 
-  test("marks stale figures and a dead region", async () => {
+  test("marks stale figures and a dead region", GATE, async () => {
     const page = await showBoard(await openScreen());
     cluster.network.freeze();
     await page.getByText("No connection. These figures are from").waitFor();

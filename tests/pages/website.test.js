@@ -4,7 +4,7 @@ import puppeteer from "puppeteer-core";
 import { openPage } from "./harness/browser.js";
 import { publishExample } from "./harness/guide.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { onTestEnd, test } from "./harness/test.js";
+import { GATE, onTestEnd, test } from "./harness/test.js";
 import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 
 /** A dialog as libraries build it: a backdrop above the widget, and a script that keeps the focus. */
@@ -15,7 +15,7 @@ const LIBRARY_DIALOG = `
   </div>
   <script>addEventListener("focusin", ({ target }) => modal.contains(target) || ask.focus())</script>`;
 
-test.describe("the widget while the website goes on", () => {
+test.describe("the widget while the website goes on", GATE, () => {
   const shop = new Shop();
 
   test("shows a badge on a page that returns from the back/forward cache", async ({

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { inspect, openPage } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 
 test.describe("email in the widget", () => {
   const mail = new MailServer();
@@ -44,7 +44,7 @@ test.describe("email in the widget", () => {
     assert.ok((await shop.listChats())[0].contactDetails.emailVerified);
   });
 
-  test("emails the transcript", async () => {
+  test("emails the transcript", GATE, async () => {
     const { visitor, agent } = await shop.startChat();
     await agent.say("It is refunded");
     await visitor.click("Menu");
@@ -56,7 +56,7 @@ test.describe("email in the widget", () => {
     await waitForEmail("ana@example.com", /It is refunded/);
   });
 
-  test("labels an email in the thread, because a stranger may have sent it", async () => {
+  test("labels an email in the thread, because a stranger may have sent it", GATE, async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
     const visitor = await shop.visit();
     await visitor.say("Hello");
@@ -88,7 +88,7 @@ test.describe("email in the widget", () => {
     await inspect(returned.frame, "widget-by-email");
   });
 
-  test("continues a chat from an email's link on a phone, also after its end", async () => {
+  test("continues a chat from an email's link on a phone, also after its end", GATE, async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
     const visitor = await shop.visit();
     await visitor.say("Where is my parcel?");
@@ -128,7 +128,7 @@ test.describe("email in the widget", () => {
     await inspect(page, "widget-link-expired");
   });
 
-  test("shows an address that the staff typed only to the holder of its link", async () => {
+  test("shows an address that the staff typed only to the holder of its link", GATE, async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
     const visitor = await shop.visit();
     await visitor.say("Where is my parcel?");

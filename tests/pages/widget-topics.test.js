@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { planShift } from "./harness/office.js";
 import { Shop } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const QUESTION = "I was charged twice";
 /** The shop numbers its queues. Nobody is at work in the widget's first. */
 const [BILLING, FRONT] = ["queue-1", "queue-2"];
 
-test.describe("a widget with topics", () => {
+test.describe("a widget with topics", GATE, () => {
   const shop = new Shop();
 
   test.beforeAll(async () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { inspect, savePictures } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
@@ -102,7 +102,7 @@ test.describe("the widget", () => {
     await page.waitForSelector("meridian-chat button:focus");
   });
 
-  test("warns an idle visitor, and explains a move to another channel", async () => {
+  test("warns an idle visitor, and explains a move to another channel", GATE, async () => {
     const { visitor, agent } = await shop.startChat({ queue: { idle_warning: "1s" } });
     await agent.say("Which order is it?");
     await visitor.waitForText("Still there?");
@@ -113,7 +113,7 @@ test.describe("the widget", () => {
     await inspect(visitor.frame, "widget-escalated");
   });
 
-  test("shows the place in line, and keeps the text if the line is full", async () => {
+  test("shows the place in line, and keeps the text if the line is full", GATE, async () => {
     await shop.openQueue({ queue: { max_size: 3 } });
     for (let count = 0; count < 3; count++) await addChat();
     const visitor = await shop.visit();
@@ -195,7 +195,7 @@ test.describe("the widget", () => {
     // Hebrew has no translation, so only its messages run from right to left.
     ["he-IL", "ltr", "איפה ההזמנה שלי?", "היא תגיע מחר."],
   ]) {
-    test(`gives each message its own direction in ${locale}`, async () => {
+    test(`gives each message its own direction in ${locale}`, GATE, async () => {
       const [agent] = await shop.openQueue();
       const visitor = await shop.visit({ locale });
       await visitor.say(question);
@@ -220,7 +220,7 @@ test.describe("the widget", () => {
     });
   }
 
-  test("asks for the website's fields before a chat, and keeps the text until they are right", async () => {
+  test("asks for fields before a chat, and keeps the text until they are right", GATE, async () => {
     await shop.openQueue({ widget: { pre_chat_form: ["name", "email"] } });
     const visitor = await shop.visit({ expectedErrors: /status of 400/ });
     await visitor.frame.getByLabel("Name").fill("Anna");
@@ -241,7 +241,7 @@ test.describe("the widget", () => {
     assert.deepEqual(contactDetails, { name: "Anna", email: "anna@example.com" });
   });
 
-  test("tells the language of the answer, and offers to wait for the visitor's own", async () => {
+  test("tells the answer's language, and offers to wait for the visitor's own", GATE, async () => {
     const date = new Date(Date.now() + 48 * HOUR_MS).toISOString().slice(0, 10);
     const hours = [{ from: "07:00", to: "15:00" }];
     const [bruno] = await shop.openQueue({
@@ -277,7 +277,7 @@ test.describe("the widget", () => {
     await inspect(visitor.frame, "widget-language-served");
   });
 
-  test("shows a pending and a snoozed chat, and a reply resumes both", async () => {
+  test("shows a pending and a snoozed chat, and a reply resumes both", GATE, async () => {
     const { visitor, agent } = await shop.startChat();
     await agent.say("What is the order number?");
     await agent.act({ setPending: { chatId: agent.chatId } });
@@ -295,7 +295,7 @@ test.describe("the widget", () => {
     assert.equal((await agent.accept()).chatId, chatId);
   });
 
-  test("still updates after the browser's translator has replaced its texts", async () => {
+  test("still updates after the browser's translator has replaced its texts", GATE, async () => {
     const [agent] = await shop.openQueue();
     const visitor = await shop.visit();
     await visitor.say("Hello");
@@ -344,7 +344,7 @@ test.describe("the widget", () => {
     await (await Visitor.findWidget(page)).waitForThread(["Hello", "Still there?"]);
   });
 
-  test("opens only as tall as its content, and grows upwards for the chat", async () => {
+  test("opens only as tall as its content, and grows upwards for the chat", GATE, async () => {
     await shop.openQueue();
     const visitor = await shop.visit({ viewport: { width: 800, height: 720 } });
     const panel = visitor.page.locator("iframe");
@@ -370,7 +370,7 @@ test.describe("the widget", () => {
     });
   });
 
-  test("is a sheet on a small phone and then fills it, in German with text of double size", async () => {
+  test("is a sheet on a small phone and then fills it, with large German text", GATE, async () => {
     await shop.openQueue();
     const viewport = { width: 320, height: 640 };
     const visitor = await shop.visit({ locale: "de-DE", viewport });

@@ -8,6 +8,9 @@ import { describeLaunch } from "./chromium.js";
 
 export { expect };
 
+/** Marks a test or a suite as a variant, which runs before a release and not in CI. */
+export const GATE = { tag: "@gate" };
+
 /** The clean-ups of the running test. A worker runs one test at a time. */
 const cleanups = [];
 
