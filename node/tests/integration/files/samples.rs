@@ -1,24 +1,46 @@
 //! Opens the data directory and restores the backup of each release in tests/samples.
 
+mod rich;
+
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
 use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::{
-    ApplyConfigurationRequest, GetConfigurationRequest, InitializeClusterRequest, Member,
-};
+use meridian_proto::livechat::v1::{InitializeClusterRequest, Member};
 
 use super::disaster::{assert_prints, list_files};
 use super::*;
 use crate::archive::{find_word, list_audit_log};
 use crate::backup::{download_backup, restore_and_start, run_offline};
+use crate::browser::Browser;
 use crate::cluster::spawn_node;
 
 /// Each of these visitors has one chat, whose state the id describes.
 const VISITORS: [&str; 3] = ["packed", "closed", "open"];
 /// The content of the file in the chat of visitor `packed`.
 const FILE: &str = "the sample's file";
+
+fn list_samples() -> Vec<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/samples");
+    let paths = root.read_dir().unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.is_dir()).collect()
+}
+
+fn is_rich(sample: &Path) -> bool {
+    sample.to_string_lossy().ends_with("-rich")
+}
+
+/// Makes a call that must succeed.
+async fn call_api(caller: &Browser, method: &str, request: Value) -> Value {
+    let path = format!("/livechat.v1.{method}");
+    let response = caller.clone().post(&path, request).await;
+    let status = response.status();
+    let body = response.text().await.unwrap();
+
+    assert_eq!(status, 200, "{method}: {body}");
+    serde_json::from_str(&body).unwrap()
+}
 
 fn spawn_server(dir: &Path, flags: &[&str]) -> Process {
     let ports = free_ports(2).unwrap();
@@ -165,30 +187,19 @@ async fn check_data_directory(sample: &Path) {
     let f = FilesFixture::sign_on(dir.path(), spawn_server(dir.path(), &[])).await;
     f.check_sample_chats().await;
     f.check_open_chat().await;
-    check_defaults(&f.nodes[0]).await;
+    check_defaults(&Browser::new(f.nodes[0].listen)).await;
     assert_prints(&run_offline(&check), true, "can use the data");
 }
 
 /// Checks that stored objects have the defaults of settings that are newer than they are.
-async fn check_defaults(node: &Process) {
-    let mut admin = AdminServiceClient::new(node.channel.clone());
-    let stored = admin.get_configuration(GetConfigurationRequest::default());
-    let request = ApplyConfigurationRequest {
-        request_id: "defaults".into(),
-        put: stored.await.unwrap().into_inner().configuration,
-        dry_run: true,
-        ..Default::default()
-    };
+async fn check_defaults(operator: &Browser) {
+    let stored = call_api(operator, "AdminService/GetConfiguration", json!({})).await;
+    let request = json!({"requestId": "defaults", "put": stored["configuration"], "dryRun": true});
 
-    let changes = admin
-        .apply_configuration(request)
-        .await
-        .unwrap()
-        .into_inner()
-        .changes;
+    let applied = call_api(operator, "AdminService/ApplyConfiguration", request).await;
     assert_eq!(
-        changes,
-        [],
+        applied["changes"],
+        Value::Null,
         "declare a new setting with a default `optional`"
     );
 }
@@ -218,13 +229,12 @@ async fn check_backup(sample: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_stored_sample_opens() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/samples");
     if let Some(sample) = std::env::var_os("NEW_SAMPLE") {
         write_sample(Path::new(&sample)).await;
     }
 
-    let paths = root.read_dir().unwrap().map(|entry| entry.unwrap().path());
-    let samples: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
+    let mut samples = list_samples();
+    samples.retain(|sample| !is_rich(sample));
     assert!(!samples.is_empty(), "no sample: run `make freeze`");
     for sample in &samples {
         println!("checking {}", sample.display());
