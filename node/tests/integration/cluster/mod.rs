@@ -210,19 +210,28 @@ pub async fn start_cluster_with_each(
     dir: &Path,
     more: impl Fn(u64) -> Vec<String>,
 ) -> Vec<Process> {
-    let ports = free_ports(6).expect("ports");
+    start_nodes(dir, 3, more).await
+}
+
+/// Starts a cluster of one node.
+pub async fn start_single_node(dir: &Path) -> Process {
+    start_nodes(dir, 1, |_| Vec::new()).await.remove(0)
+}
+
+async fn start_nodes(dir: &Path, count: usize, more: impl Fn(u64) -> Vec<String>) -> Vec<Process> {
+    let ports = free_ports(2 * count).expect("ports");
     let mut nodes = Vec::new();
-    for id in 1..=3_u64 {
+    for id in 1..=count as u64 {
         let at = id as usize - 1;
         let more = more(id);
         let more: Vec<&str> = more.iter().map(String::as_str).collect();
-        nodes.push(spawn_node(dir, id, ports[at], ports[at + 3], &more));
+        nodes.push(spawn_node(dir, id, ports[at], ports[at + count], &more));
     }
-    let members: Vec<Member> = (0..3)
+    let members: Vec<Member> = (0..count)
         .map(|at| Member {
             node_id: at as u64 + 1,
             region_id: format!("r{}", at + 1),
-            peer_address: ports[at + 3].to_string(),
+            peer_address: ports[at + count].to_string(),
             ..Default::default()
         })
         .collect();

@@ -6,6 +6,7 @@ mod overload;
 mod public;
 mod strangers;
 mod visitors;
+mod write_flood;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -26,7 +27,6 @@ use meridian_wan_proxy::{Cut, LinkId, LinkShape, LinkSpec, Wan};
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
 use tonic::codegen::Bytes;
@@ -85,106 +85,10 @@ async fn start_chat(channel: &Channel, request_id: String) -> Result<VisitorChat
     Ok(started.into_inner().chat.expect("a chat"))
 }
 
-/// Sends a write that is rejected only after it commits.
-async fn leave_unknown_chat(channel: &Channel, request_id: String) -> Status {
-    let request = LeaveChatRequest {
-        request_id,
-        chat_id: "nothing".into(),
-    };
-    let left = VisitorServiceClient::new(channel.clone())
-        .leave_chat(request)
-        .await;
-    left.expect_err("there is no such chat")
-}
-
 fn is_overloaded(status: &Status) -> bool {
     let info = status.get_details_error_info();
     let named = info.is_some_and(|info| info.reason == "OVERLOADED");
     status.code() == Code::ResourceExhausted && named && status.get_details_retry_info().is_some()
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn slow_write_flood_does_not_starve_other_clients() {
-    // More than the 2,048 writes in flight and the 4,096 queued ones. A much larger burst can stall
-    // a small machine until its node counts as isolated.
-    const FLOOD: usize = 8_000;
-    let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
-    apply_anna_config(&nodes).await;
-    let before = nodes[0].memory_kib();
-    // Exceed the in-flight and queue limits, over enough connections to stay below HTTP/2's own
-    // limits.
-    let flood = connect_from(2, &nodes[0], 20).await;
-    let (stop, stopped) = watch::channel(false);
-    let (full, mut is_full) = watch::channel(false);
-    let flooding = (0..FLOOD).map(|n| {
-        let (way, stopped) = (flood[n % flood.len()].clone(), stopped.clone());
-        let full = full.clone();
-        tokio::spawn(async move {
-            let mut statuses = Vec::new();
-            while !*stopped.borrow() && statuses.len() < 1_000 {
-                let request = format!("flood-{n}-{}", statuses.len());
-                let answer = leave_unknown_chat(&way, request).await;
-                let rejected = is_overloaded(&answer);
-                statuses.push(answer);
-                if rejected {
-                    full.send_replace(true);
-                    // Back off, because all clients and nodes share this machine.
-                    tokio::time::sleep(Duration::from_secs(4)).await;
-                }
-            }
-            statuses
-        })
-    });
-    let flooding: Vec<_> = flooding.collect();
-    // Other clients arrive at the peak of the flood.
-    let filled = timeout(TIMEOUT, is_full.wait_for(|full| *full)).await;
-    filled.expect("in time").expect("the write queues are full");
-    let others = connect_from(3, &nodes[0], 1).await;
-    let mut longest = Duration::ZERO;
-    for n in 0..20 {
-        let sent_at = Instant::now();
-        let started = start_chat(&others[0], format!("other-{n}")).await;
-        started.expect("the chat starts despite the flood");
-        longest = longest.max(sent_at.elapsed());
-    }
-    // An agent is served even from the flood's address, because agents have priority over visitors.
-    let office = connect_from(2, &nodes[0], 1).await;
-    let desktop = Desktop::open_as("anna", &office[0], 0, 60_000).await;
-    let mut desktop = desktop.expect("the session opens despite the flood");
-    desktop.set_available().await;
-    desktop.accept_next().await;
-    stop.send_replace(true);
-    let statuses = timeout(TIMEOUT, join_all(flooding)).await.expect("it ends");
-    let statuses: Vec<Status> = statuses
-        .into_iter()
-        .flat_map(|t| t.expect("no panic"))
-        .collect();
-    let rejected = statuses
-        .iter()
-        .filter(|status| is_overloaded(status))
-        .count();
-    let decided = statuses
-        .iter()
-        .filter(|s| s.code() == Code::NotFound)
-        .count();
-    let else_ = statuses
-        .iter()
-        .find(|s| !is_overloaded(s) && s.code() != Code::NotFound);
-    assert_eq!(
-        rejected + decided,
-        statuses.len(),
-        "unexpected status: {else_:?}"
-    );
-    assert!(rejected > 0 && decided > 0, "{rejected} and {decided}");
-    let grown = nodes[0].memory_kib().saturating_sub(before);
-    println!(
-        "flood: {decided} committed, {rejected} rejected, {grown} KiB more, other clients waited \
-         at most {longest:?}"
-    );
-    let max = GROWTH_KIB_MAX + FLOOD as u64 * CALL_KIB_MAX;
-    assert!(grown < max, "{grown} KiB");
 }
 
 async fn watch_chat(channel: &Channel, chat_id: &str) -> Result<Streaming<VisitorChat>, Status> {
