@@ -1,6 +1,7 @@
 //! Tests Raft with wide-area latency between the nodes.
 //!
-//! The `slow_` tests put limits on real time, so they need a quiet machine.
+//! The `slow_` tests put limits on real time, so they need a quiet machine. The simulation's
+//! scenarios count the round trips of commits, transfers and failovers.
 
 use std::time::Duration;
 
@@ -16,83 +17,6 @@ use crate::Timing;
 use crate::group::COMMAND_BYTES_MAX;
 
 const ROUND_TRIP: Duration = Duration::from_millis(220);
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn slow_commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
-    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
-    let bound = timing.failover_bound();
-    let mut cluster = RaftTestCluster::uninitialized(3, timing, None).await;
-    let _network = ProxyNetwork::with_delay(&cluster, ROUND_TRIP / 2).await;
-    cluster.initialize().await;
-    cluster.propose(&add_command("a", 1)).await;
-    let leader = cluster.wait_leader().await;
-    let term = cluster.group(leader).status().term;
-
-    let mut times = Vec::new();
-    for _ in 0..5 {
-        let start = Instant::now();
-        cluster
-            .group(leader)
-            .propose(add_command("a", 1))
-            .await
-            .unwrap();
-        times.push(start.elapsed());
-    }
-    times.sort();
-    assert!(
-        times[2] < ROUND_TRIP + Duration::from_millis(60),
-        "{times:?}"
-    );
-
-    let status = cluster.group(leader).status();
-    for (id, member) in status.members.iter().filter(|(id, _)| **id != leader) {
-        let measured = member.round_trip.expect("measured by now");
-        assert!(measured >= ROUND_TRIP, "node {id}: {measured:?}");
-        assert!(!member.too_far, "node {id}: {measured:?}");
-    }
-
-    // Ten full batches: one after the other they would take ten round trips.
-    let start = Instant::now();
-    let many = (0..3_000).map(|_| cluster.group(leader).propose(add_command("a", 1)));
-    for done in futures::future::join_all(many).await {
-        done.unwrap();
-    }
-    assert!(start.elapsed() < ROUND_TRIP * 6, "{:?}", start.elapsed());
-    assert_eq!(
-        cluster.group(leader).status().term,
-        term,
-        "heartbeats got through all the time"
-    );
-
-    let (index, _) = cluster.propose(&add_command("a", 0)).await;
-    cluster.assert_converged(index).await;
-    let to = (1..=3).find(|id| *id != leader).unwrap();
-    let start = Instant::now();
-    cluster.group(leader).transfer_leader(to).await.unwrap();
-    let (index, _) = cluster.propose(&add_command("a", 0)).await;
-    let handed_over = start.elapsed();
-    assert!(handed_over < ROUND_TRIP * 7, "{handed_over:?}");
-    // Followers whose votes arrived after the win must also skip log matching over the network.
-    cluster.assert_converged(index).await;
-    let everywhere = start.elapsed();
-    assert!(everywhere < ROUND_TRIP * 9, "{everywhere:?}");
-
-    let leader = cluster.wait_leader().await;
-    cluster.kill(leader).await;
-    let died = Instant::now();
-    let (_, reply) = cluster.propose(&add_command("a", 0)).await;
-    assert_eq!(decode_number(&reply), 3_006);
-    assert!(bound < Duration::from_secs(4));
-    // A second for the machine, which is shared with other tests.
-    let slack = Duration::from_secs(1);
-    assert!(died.elapsed() < bound + slack, "{:?}", died.elapsed());
-    println!(
-        "commits {times:?}, hand-over {handed_over:?}, everywhere {everywhere:?}, fail-over {:?}, bound {bound:?}",
-        died.elapsed()
-    );
-    cluster.shutdown().await;
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_leader_replicates_the_largest_command() {
