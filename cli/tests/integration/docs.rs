@@ -13,7 +13,7 @@ use futures::StreamExt as _;
 use meridian_local_cluster::shell_blocks;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::support::real::{RealNode, node_binary};
+use crate::support::real::{RealNode, node_binary, steady_node_command};
 use crate::support::{err, meridian, out, test_config_path};
 
 /// Longest time for all commands of a page.
@@ -207,7 +207,10 @@ impl PageHarness {
         let node = |id: usize, region: &str| {
             let at = |port| format!("{net}{id}:{port}").parse().unwrap();
             let data = data.join(id.to_string());
-            RealNode::start_at(id as u64, region, &data, (at(7001), at(7101)))
+            // The documented nodes are on separate machines, where they allow for a long round
+            // trip. With the limit for loopback, a busy node would be too far to lead or to vote.
+            let command = steady_node_command();
+            RealNode::start_command(command, id as u64, region, &data, (at(7001), at(7101)))
         };
         let mut nodes: Vec<_> = (1..=3).map(|id| node(id, REGIONS[id - 1])).collect();
         // The pages assume that nodes that join later are already running.

@@ -66,17 +66,8 @@ impl RealNode {
     /// Starts a node on a data directory that the caller owns.
     pub fn start_on(id: u64, region: &str, data: &Path) -> Self {
         let ports = free_ports(2).unwrap();
-        Self::start_at(id, region, data, (ports[0], ports[1]))
-    }
-
-    /// Starts a node on these client and peer addresses.
-    pub fn start_at(
-        id: u64,
-        region: &str,
-        data: &Path,
-        addresses: (SocketAddr, SocketAddr),
-    ) -> Self {
-        Self::start_command(Command::new(node_binary()), id, region, data, addresses)
+        let command = Command::new(node_binary());
+        Self::start_command(command, id, region, data, (ports[0], ports[1]))
     }
 
     /// Starts a node from a command that has further flags or variables.
