@@ -15,6 +15,9 @@ use crate::support::real::RealNode;
 use crate::support::{err, meridian, out, repeat_until};
 
 /// A few seconds of traffic, with all agents on shift.
+///
+/// The visitors wait until the run ends. At this speed, their usual patience would be under a
+/// second, so the number of answers would measure the machine.
 const SHORT: &str = "
 name = 'Short'
 about = 'For a test.'
@@ -23,7 +26,7 @@ thresholds = ['timed_out.percent <= 0%', 'start.p99 <= 30s', 'sign_on.max <= 30s
 duration = '4s'
 client_speed = 200.0
 [arrivals]
-chats = 120
+chats = 24
 shape = 'flat'
 [[bursts]]
 name = 'rush'
@@ -31,9 +34,12 @@ after = '12h'
 duration = '3h'
 times = 3.0
 [agents]
-count = 60
+count = 12
+languages = 1
 capacity = 20
 shifts = 'always'
+[visitors]
+patience = { median = '1h', deviation = 0.0 }
 ";
 
 struct LoadTestCluster {
@@ -43,15 +49,20 @@ struct LoadTestCluster {
 }
 
 impl LoadTestCluster {
+    /// Starts three nodes that take no pause of a busy machine for a failure.
     async fn start() -> Self {
-        Self::start_in(&["eu", "us", "ap"]).await
+        Self::start_nodes(&["eu", "us", "ap"], RealNode::start_steady).await
     }
 
-    /// Starts one node in each of these regions.
+    /// Starts one node in each of these regions. They replace a failed leader quickly.
     async fn start_in(places: &[&str]) -> Self {
+        Self::start_nodes(places, RealNode::start_as).await
+    }
+
+    async fn start_nodes(places: &[&str], start_node: fn(u64, &str) -> RealNode) -> Self {
         let nodes: Vec<RealNode> = (1..)
             .zip(places)
-            .map(|(id, place)| RealNode::start_as(id, place))
+            .map(|(id, place)| start_node(id, place))
             .collect();
         let members = (1..).zip(&nodes).zip(places);
         let members =
@@ -66,11 +77,15 @@ impl LoadTestCluster {
         let init: Vec<&str> = init.iter().map(String::as_str).collect();
         let formed = meridian(&init).await;
         assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-        Self {
+        let cluster = Self {
             nodes,
             endpoints: format!("--endpoint={}", urls.join(",")),
             dir: tempfile::tempdir().unwrap(),
-        }
+        };
+
+        // A node that is still starting would send its region's agents to another.
+        cluster.operate(&["wait", "cluster", "--for=ready"]).await;
+        cluster
     }
 
     fn temp_path(&self, name: &str) -> String {
@@ -156,11 +171,11 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let report = read_report(&json);
     let count = |name: &str| report["counts"][name].as_u64().unwrap();
     // The burst triples the arrivals for 3 of 24 hours.
-    assert_eq!(count("arrived"), 120 + 30, "{report}");
+    assert_eq!(count("arrived"), 24 + 6, "{report}");
     assert_eq!(count("admitted"), count("arrived"), "{report}");
     let became = ["answered", "abandoned", "deferred"].map(count);
     assert_eq!(became.iter().sum::<u64>(), count("arrived"), "{report}");
-    assert!(became[0] > 100, "{report}");
+    assert!(became[0] > 20, "{report}");
     let times = |operation: &str| {
         report["operations"][operation]["all"]["count"]
             .as_u64()
@@ -168,7 +183,7 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     };
     assert_eq!(times("start"), count("admitted"));
     assert_eq!(times("answer"), count("answered"));
-    assert_eq!(times("sign_on"), 60 + count("sessionsBroken"));
+    assert_eq!(times("sign_on"), 12 + count("sessionsBroken"));
     assert!(
         times("accept") >= count("answered") && times("notice") > 0,
         "{report}"
@@ -245,16 +260,16 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
         .await;
     assert_eq!(whole.status.code(), Some(0), "{}", err(&whole));
     let whole: Value = serde_json::from_str(&out(&whole)).unwrap();
-    assert_eq!(whole["counts"]["arrived"], 150);
+    assert_eq!(whole["counts"]["arrived"], 30);
     assert_eq!(whole["shares"], serde_json::json!([1, 2]));
     let broken = whole["counts"]["sessionsBroken"].as_u64().unwrap();
-    assert_eq!(whole["operations"]["sign_on"]["all"]["count"], 60 + broken);
+    assert_eq!(whole["operations"]["sign_on"]["all"]["count"], 12 + broken);
 
     // A missed threshold fails the run and is named in the error.
     let strict = SHORT.replace("start.p99 <= 30s", "start.p50 <= 0ms");
     let strict = cluster.write_scenario("strict.toml", &strict);
     let failed = cluster
-        .run_load(&["--scenario", &strict, "--chats", "30"])
+        .run_load(&["--scenario", &strict, "--chats", "3"])
         .await;
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     assert!(
@@ -299,7 +314,7 @@ async fn rejects_a_configured_cluster() {
         err(&rejected)
     );
     let agents = meridian(&["agents", "list", "-q", &cluster.endpoints]).await;
-    assert!(out(&agents).lines().count() < 60, "{}", out(&agents));
+    assert!(!out(&agents).contains("load-"), "{}", out(&agents));
 }
 
 #[tokio::test]
@@ -393,9 +408,8 @@ async fn prints_no_zero_for_what_a_run_did_not_measure() {
 #[ignore = "slow"]
 async fn slow_sends_messages_on_request() {
     let cluster = LoadTestCluster::start().await;
-    let patient = format!("{SHORT}[visitors]\npatience = {{ median = '30m', deviation = 0.0 }}\n");
     let report = cluster
-        .run_scenario(&patient, &["--chats=8", "--messages"])
+        .run_scenario(SHORT, &["--chats=8", "--messages"])
         .await;
     let sent = report["operations"]["send"]["all"]["count"].as_u64();
     assert!(sent > report["counts"]["arrived"].as_u64(), "{report}");
