@@ -1,7 +1,7 @@
 // Upgrades three nodes of the last release by the runbook, in the middle of a working day. The
 // pages, the gRPC clients and a helpdesk's backend are those of that release, and nobody restarts
-// them. It also tries the ways back: it cancels an upgrade at the barrier, and restores an earlier
-// backup.
+// them. The nodes switch at a barrier, or one at a time if both builds have equal rules.
+// It also tries the ways back: it cancels an upgrade, and restores an earlier backup.
 // Run it with `make test-release ARGS=last-release`.
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
@@ -44,7 +44,7 @@ const NOTES = ["This looks like fraud", "The bank agrees"];
 
 const last = await describeBuild("last", resolve(process.env.MERIDIAN_OLD_BIN));
 const next = await describeBuild("next", BINARIES);
-assert.notEqual(last.rules, next.rules, "the builds must have other rules");
+const hasOtherRules = last.rules !== next.rules;
 assert.ok(!process.env.MERIDIAN_PAGES_DIR, "each build must serve its own pages");
 
 /** build.sh keeps the sources of a release beside its programs. */
@@ -115,16 +115,16 @@ async function startMeisDay() {
     eventually(async () => assert.equal((await chat.read()).phase, phase));
 
   const closed = await answer("Is there a voucher?");
-  await desk.click("End chat");
+  await desk.act("Close");
   await desk.submit();
   await waitForPhase(closed, "CHAT_PHASE_CLOSED");
 
   const pending = await answer("Where is my order?");
-  await desk.click("Wait for customer");
+  await desk.click("Wait");
   await waitForPhase(pending, "CHAT_PHASE_PENDING");
 
   const snoozed = await answer("Is the lamp back in stock?");
-  await desk.click("Snooze");
+  await desk.click("Remind me");
   await desk.pick("In 4 hours");
   await waitForPhase(snoozed, "CHAT_PHASE_PENDING");
 
@@ -187,7 +187,7 @@ async function makePromise({ desk }) {
     (at) => new Date(at).toLocaleString("sv").slice(0, 16).replace(" ", "T"),
     Date.now() + 4 * MINUTE_MS,
   );
-  await desk.click("Snooze");
+  await desk.click("Remind me");
   await desk.pick("Choose a time");
   await desk.dialog.getByLabel("Until").fill(localTime);
   await desk.submit();
@@ -256,7 +256,7 @@ function fetchFigures() {
   });
 }
 
-/** Commits the barrier, starts one node on the new build, and then calls the upgrade off. */
+/** Commits the barrier if one is needed, starts one node on the new build, and goes back. */
 async function cancelUpgrade(cluster) {
   const node = cluster.nodes.find(({ id }) => id === 2);
   await cluster.run("cluster", "upgrade", `--rules=${next.rules}`, "--yes");
@@ -266,6 +266,49 @@ async function cancelUpgrade(cluster) {
   await restart(cluster, node, last);
   await cluster.run("cluster", "upgrade", `--rules=${last.rules}`, "--yes");
   await cluster.run("wait", "cluster", "--for", "healthy");
+}
+
+/** Switches two nodes at the barrier. The third is down meanwhile, and then rebuilds itself. */
+async function upgradeTogether(cluster, live) {
+  const late = cluster.nodes.find(({ id }) => id === 3);
+  await cluster.kill(late);
+  await live.exchange();
+  const pauseMs = await measurePause(live, switchNodes(cluster, next));
+  report(`the upgrade, without node 3: a pause of ${formatSeconds(pauseMs)}`);
+
+  await bringBack(cluster, late, next);
+  await cluster.run("wait", "cluster", "--for", "healthy");
+  report("node 3 has rebuilt itself");
+}
+
+/** Restarts one node at a time, so that both builds serve together. */
+async function restartInTurn(cluster, build) {
+  for (const node of [...cluster.nodes]) {
+    await restart(cluster, node, build);
+    await cluster.run("wait", "cluster", "--for", "healthy");
+  }
+}
+
+async function upgradeInTurn(cluster, live) {
+  await checkData(cluster, next);
+  const pauseMs = await measurePause(live, restartInTurn(cluster, next));
+  report(`the upgrade, one node at a time: a pause of ${formatSeconds(pauseMs)}`);
+}
+
+/** Gives the cluster back to the last release, unless other rules have stored something new. */
+async function tryRollback(cluster, live) {
+  try {
+    await checkData(cluster, last);
+  } catch (error) {
+    assert.ok(hasOtherRules, error);
+    assert.match(error.message, /holds data of a newer build/);
+    return report("the last release refuses the new data");
+  }
+
+  await (hasOtherRules ? switchNodes : restartInTurn)(cluster, last);
+  await live.exchange();
+  await live.check();
+  report("the last release takes the cluster back, with every message");
 }
 
 async function checkClients({ agentId, agent, chat, reader }) {
@@ -342,7 +385,7 @@ test("a working day goes on while the last release is upgraded", async () => {
   const [backup] = (await cluster.run("backup", "create", "backups")).match(/\S+\.backup/);
 
   const cancelMs = await measurePause(live, cancelUpgrade(cluster));
-  report(`an upgrade that is cancelled at the barrier: a pause of ${formatSeconds(cancelMs)}`);
+  report(`an upgrade that is cancelled: a pause of ${formatSeconds(cancelMs)}`);
 
   const promise = await makePromise(mei);
   const { dueAt } = await promise.read();
@@ -352,21 +395,14 @@ test("a working day goes on while the last release is upgraded", async () => {
   const chats = await Promise.all(resting.map(describeChat));
   const figures = await fetchFigures();
 
-  const late = cluster.nodes.find(({ id }) => id === 3);
-  await cluster.kill(late);
-  await live.exchange();
-  const pauseMs = await measurePause(live, switchNodes(cluster, next));
-  report(`the upgrade, without node 3: a pause of ${formatSeconds(pauseMs)}`);
-
-  await bringBack(cluster, late, next);
-  await cluster.run("wait", "cluster", "--for", "healthy");
+  await (hasOtherRules ? upgradeTogether : upgradeInTurn)(cluster, live);
   for (const node of [...cluster.nodes]) {
     cluster.prefer(node);
     await live.check();
     assert.deepEqual(await Promise.all(resting.map(describeChat)), chats, `node ${node.id}`);
     assert.deepEqual(await fetchFigures(), figures, `node ${node.id}`);
   }
-  report("node 3 has rebuilt itself; each node has the chats, their deadlines and the report");
+  report("each node has the chats, their deadlines and the report");
 
   await checkClients(clients);
   await backend.checkTickets();
@@ -400,7 +436,7 @@ test("a working day goes on while the last release is upgraded", async () => {
   report("doctor passes, the audit log verifies, and a new backup restores");
 
   cluster.binaries = last.binaries;
-  await assert.rejects(checkData(cluster, last), /holds data of a newer build/);
+  await tryRollback(cluster, live);
   await checkBackup(cluster, backup, last, email.chatId);
-  report("the last release refuses the new data, and restores its own backup");
+  report("the last release restores its own backup");
 });
