@@ -22,8 +22,10 @@ start_internet() {
     -keyout "$dir/internet.key" -out "$dir/internet.pem" 2>/dev/null
 
   mkdir "$dir/s3"
+  # The server has sockets with fixed names in /tmp, so each scenario gives it a /tmp of its own.
   AWS_ACCESS_KEY_ID=operator AWS_SECRET_ACCESS_KEY=s3-secret \
-    weed server -dir="$dir/s3" -ip=$INTERNET -s3 \
+    unshare --mount sh -c 'mount --bind "$0" /tmp && exec "$@"' "$dir/s3" \
+    weed server -dir=/tmp -ip=$INTERNET -s3 \
     -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=0 &>"$dir/s3.log" &
 
   pebble-challtestsrv -http01= -https01= -tlsalpn01= -defaultIPv4= -defaultIPv6= \
