@@ -390,7 +390,8 @@ isClosed.subscribe((closed) => closed && open.peek() && loadOutlook().catch(() =
 
 // The outlook follows a chat that changes its queue, and returns to the page's queue afterwards.
 const movedTo = computed(() => findChatQueue() !== findQueue() && findChatQueue()?.queueId);
-movedTo.subscribe(() => open.peek() && loadOutlook().catch(() => {}));
+// A subscriber also runs at once, when `refresh` is about to load the first outlook.
+movedTo.subscribe(() => open.peek() && panel.peek() && loadOutlook().catch(() => {}));
 
 restores.subscribe((count) => {
   if (!count) return;
