@@ -2,6 +2,8 @@
 //!
 //! The simulated clock stands still while a node computes, so a slow machine changes no result.
 
+use std::collections::BTreeSet;
+
 use futures::future::try_join_all;
 use meridian_core::command::Command;
 use meridian_raft::RaftGroup;
@@ -35,15 +37,24 @@ impl ThreeRegionCluster {
         driver.write_as_node(Command::Tick).await.unwrap().index
     }
 
-    /// Waits until these nodes have applied `index`, and asserts that their states are equal.
-    async fn assert_converged(&self, nodes: &[RegionNode], index: u64) {
+    async fn wait_applied(&self, nodes: &[RegionNode], index: u64) {
         for at in nodes {
             let applied = timeout(Duration::from_secs(30), self.group(*at).wait_applied(index));
             applied.await.unwrap().unwrap();
         }
+    }
 
-        let hashes = Vec::from_iter(nodes.iter().map(|at| self.group(*at).state_hash().1));
-        assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
+    /// Waits until these nodes are at the same log index, and asserts that their states are equal.
+    async fn assert_converged(&self, nodes: &[RegionNode]) {
+        let read_states =
+            || BTreeSet::from_iter(nodes.iter().map(|at| self.group(*at).state_hash()));
+        let is_level = async || {
+            let indexes = BTreeSet::from_iter(read_states().into_iter().map(|(index, _)| index));
+            indexes.len() == 1
+        };
+
+        self.wait_until("the nodes are level", 30, is_level).await;
+        assert_eq!(read_states().len(), 1, "{:?}", read_states());
     }
 }
 
@@ -75,7 +86,7 @@ async fn commits_take_one_round_trip_and_are_pipelined() {
     let began = Instant::now();
     let writes = (0..3_000).map(|_| driver.propose_as_leader(Command::Tick));
     try_join_all(writes).await.unwrap();
-    assert!(count_round_trips(began) < 6.0);
+    assert!(count_round_trips(began) < 2.0);
     assert_eq!(cluster.leader(), leader, "heartbeats got through");
 }
 
@@ -86,11 +97,12 @@ async fn a_transfer_of_leadership_takes_few_round_trips() {
     let began = Instant::now();
     cluster.group(EU).transfer_leader(US.1).await.unwrap();
     let index = cluster.write_at(US).await;
-    assert!(count_round_trips(began) < 7.0);
+    assert!(count_round_trips(began) < 4.5);
 
     // A follower whose vote arrived after the win must also skip log matching over the network.
-    cluster.assert_converged(&[EU, US, AP], index).await;
-    assert!(count_round_trips(began) < 9.0);
+    cluster.wait_applied(&[EU, AP], index).await;
+    assert!(count_round_trips(began) < 5.0);
+    cluster.assert_converged(&[EU, US, AP]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,8 +114,8 @@ async fn writes_resume_within_the_failover_bound() {
     cluster.machine(EU.1).kill();
     let died_at = Instant::now();
     let index = cluster.write_at(US).await;
-    assert!(died_at.elapsed() < bound, "{:?}", died_at.elapsed());
+    assert!(count_round_trips(died_at) < bound.div_duration_f64(ROUND_TRIP));
 
     assert!(index > acknowledged);
-    cluster.assert_converged(&[US, AP], index).await;
+    cluster.assert_converged(&[US, AP]).await;
 }
