@@ -6,13 +6,14 @@ use meridian_mutants::Mutant;
 
 use crate::{SEARCH_LOCK, play_sequence};
 
-/// Each mutant, with a part of the breach that it stands for. A side effect must not count.
-const LEAKS: [(Mutant, &str); 5] = [
-    (Mutant::FollowUpCopiesNewest, "begun by FollowUp"),
-    (Mutant::LinkInheritsContact, "begun by Link"),
-    (Mutant::StaffAddressSticks, "address from the staff"),
-    (Mutant::RosterIgnoresOverflow, "Sue learns"),
-    (Mutant::HookIgnoresMove, "The open queue's hook gets"),
+/// Each mutant, with the seed to try first and a part of the breach that it stands for. A side
+/// effect must not count. The seed only saves time: if a change spoils it, the search goes on.
+const LEAKS: [(Mutant, u64, &str); 5] = [
+    (Mutant::FollowUpCopiesNewest, 35, "begun by FollowUp"),
+    (Mutant::LinkInheritsContact, 21, "begun by Link"),
+    (Mutant::StaffAddressSticks, 1, "address from the staff"),
+    (Mutant::RosterIgnoresOverflow, 6, "Sue learns"),
+    (Mutant::HookIgnoresMove, 4, "The open queue's hook gets"),
 ];
 /// Maximum sequences for each leak.
 const SEEDS_MAX: u64 = 300;
@@ -29,7 +30,7 @@ fn slow_each_deliberate_leak_is_found() {
         return search_with_mutant(&name);
     }
 
-    for (mutant, _) in LEAKS {
+    for (mutant, ..) in LEAKS {
         let child = Command::new(std::env::current_exe().expect("the test program"))
             .args([TEST_NAME, "--exact", "--nocapture", "--test-threads=1"])
             .arg("--include-ignored")
@@ -57,11 +58,11 @@ fn slow_each_deliberate_leak_is_found() {
 fn search_with_mutant(name: &str) {
     let leak = LEAKS
         .into_iter()
-        .find(|(mutant, _)| format!("{mutant:?}") == name);
-    let (mutant, kind) = leak.expect("a deliberate leak");
+        .find(|(mutant, ..)| format!("{mutant:?}") == name);
+    let (mutant, first_seed, kind) = leak.expect("a deliberate leak");
     meridian_mutants::choose(mutant);
 
-    for seed in 1..=SEEDS_MAX {
+    for seed in (first_seed..=SEEDS_MAX).chain(1..first_seed) {
         let breaches = play_sequence(seed, None).breaches;
         if let Some(breach) = breaches.iter().find(|breach| breach.kind.contains(kind)) {
             return println!("{FOUND_PREFIX}{seed}: {}", breach.kind);

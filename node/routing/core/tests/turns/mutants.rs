@@ -8,26 +8,35 @@ use meridian_mutants::Mutant;
 
 use crate::week::{Temper, play_week};
 
-/// Each mutant, with a part of the breach that it stands for. A side effect must not count.
-const BUGS: [(Mutant, &str); 8] = [
+/// Each mutant, with the seed to try first and a part of the breach that it stands for. A side
+/// effect must not count. The seed only saves time: if a change spoils it, the search goes on.
+const BUGS: [(Mutant, u64, &str); 8] = [
     (
         Mutant::TransferKeepsQueue,
+        1,
         "stays in its former queue after a warm",
     ),
     (
         Mutant::HelpersTakeGivenMail,
+        14,
         "Mail that a person has passed on goes to a helper",
     ),
-    (Mutant::MissAlwaysExcludes, "who missed her offer"),
-    (Mutant::EmptyChairWorks, "after a chat lost by silence"),
+    (Mutant::MissAlwaysExcludes, 1, "who missed her offer"),
+    (Mutant::EmptyChairWorks, 2, "after a chat lost by silence"),
     (
         Mutant::BrowserBeatsWords,
+        4,
         "because of her browser's language",
     ),
-    (Mutant::LeaversTakeOver, "goes to somebody who is leaving"),
-    (Mutant::RequiredSkillDropped, "lacks a required skill"),
+    (
+        Mutant::LeaversTakeOver,
+        4,
+        "goes to somebody who is leaving",
+    ),
+    (Mutant::RequiredSkillDropped, 1, "lacks a required skill"),
     (
         Mutant::ExtraShiftsIgnored,
+        1,
         "A visitor waits beside a free colleague",
     ),
 ];
@@ -45,7 +54,7 @@ fn slow_each_deliberate_bug_is_found() {
         return search_with_mutant(&name);
     }
 
-    for (mutant, kind) in BUGS {
+    for (mutant, _, kind) in BUGS {
         let child = Command::new(std::env::current_exe().expect("the test program"))
             .args([TEST_NAME, "--exact", "--nocapture", "--include-ignored"])
             .env(MUTANT_VARIABLE, format!("{mutant:?}"))
@@ -71,11 +80,12 @@ fn slow_each_deliberate_bug_is_found() {
 fn search_with_mutant(name: &str) {
     let bug = BUGS
         .into_iter()
-        .find(|(mutant, _)| format!("{mutant:?}") == name);
-    let (mutant, kind) = bug.expect("a deliberate bug");
+        .find(|(mutant, ..)| format!("{mutant:?}") == name);
+    let (mutant, first_seed, kind) = bug.expect("a deliberate bug");
     meridian_mutants::choose(mutant);
 
-    if let Some(seed) = (1..=SEEDS_MAX).find(|seed| has_breach(*seed, mutant, kind)) {
+    let mut seeds = (first_seed..=SEEDS_MAX).chain(1..first_seed);
+    if let Some(seed) = seeds.find(|seed| has_breach(*seed, mutant, kind)) {
         println!("{FOUND_PREFIX}{seed}");
     }
 }
