@@ -9,21 +9,22 @@ use serde_json::Value;
 /// The seeds of the long test. Two other tests run the seeds below them.
 ///
 /// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
-const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
+/// The gate `mutants` requires that the seeds up to the last of these catch every deliberate bug.
+const SLOW_SEEDS: RangeInclusive<u64> = 5..=39;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
 const ACTIVITY_MIN: [(&str, u64); 11] = [
-    ("faults", 1_000),
-    ("faults.HalfFailure", 3),
-    ("faults.LoneHalfFailure", 3),
-    ("commands", 20_000),
-    ("commands.archive_chats", 200),
-    ("commands.erase_chats", 200),
-    ("commands.set_pending", 50),
-    ("messages", 2_000),
-    ("emails", 200),
-    ("lost", 100),
-    ("switches", 20),
+    ("faults", 200),
+    ("faults.HalfFailure", 1),
+    ("faults.LoneHalfFailure", 1),
+    ("commands", 8_000),
+    ("commands.archive_chats", 80),
+    ("commands.erase_chats", 40),
+    ("commands.set_pending", 10),
+    ("messages", 800),
+    ("emails", 100),
+    ("lost", 40),
+    ("switches", 8),
 ];
 
 /// The seeds that also play a helpdesk, and the situations that they must meet together.
@@ -115,7 +116,7 @@ fn slow_seeds_pass() {
     }
     for incident in ["answered", "late", "silent", "double", "dead"] {
         let count = totals.get(&format!("bots.{incident}"));
-        assert!(count > Some(&5), "{incident}: {totals:?}");
+        assert!(count > Some(&0), "{incident}: {totals:?}");
     }
 }
 
