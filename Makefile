@@ -26,10 +26,13 @@ RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --rele
 SHIPPED_CRATES = -p meridian-node -p meridian-cli
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh
+# The test programs of the first tier. They only link the crates that `make build` has compiled.
+QUICK_PROGRAMS = golden in_process integration
 BROWSER_TESTS = MERIDIAN_BIN=$(PROGRAMS) npm test --
 # The main path in a browser, and all other files.
 PAGES_QUICK = try.test.js
 PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
+WITHOUT_VARIANTS = --grep-invert @gate
 BUF = cd proto && ../node_modules/.bin/buf
 
 # Ctrl-C is the ordinary way to stop these programs, so make must not report an error.
@@ -62,12 +65,11 @@ check: lint-quick lint ## run all lints
 
 # ---- The three tiers of tests. docs/internals/testing.md says what belongs where.
 
-test: setup-tests build-tests ## tier 1: the quick tests, and the main path in a browser
-	cargo test $(CARGO_FLAGS) --doc
-	$(RUST_TESTS) quick $(CARGO_FLAGS)
-	$(BROWSER_TESTS) $(PAGES_QUICK)
+test: setup-tests build ## tier 1: test the router, real nodes, the command line and a browser
+	$(RUST_TESTS) quick $(CARGO_FLAGS) $(addprefix --test ,$(QUICK_PROGRAMS))
+	$(BROWSER_TESTS) $(WITHOUT_VARIANTS) $(PAGES_QUICK)
 
-test-all: test test-slow test-simulated test-pages-slow test-openapi ## tier 2: also the slow tests and a short OpenAPI run, as in CI
+test-all: test test-unit test-slow test-simulated test-pages-slow test-openapi ## tier 2: also the unit tests, the slow tests and simulations, as in CI
 
 test-release: ## tier 3: the tests that gate a release; ARGS=--list or --help
 	@python3 -B tests/release/run.py $(ARGS)
@@ -187,16 +189,25 @@ build-tests: build
 	cargo test $(CARGO_FLAGS) --tests --no-run
 	@$(CACHE) save $(BIN)
 
+# Runs the other quick tests, most of which need a second build of their crate.
+test-unit: setup-tests build-tests
+	cargo test $(CARGO_FLAGS) --doc
+	$(RUST_TESTS) quick $(CARGO_FLAGS) --tests --filterset 'all() $(foreach program,$(QUICK_PROGRAMS),- binary(=$(program)))'
+
 # Runs the slow Rust tests that depend on real time.
 test-slow: setup-slow build-tests
-	$(RUST_TESTS) slow $(CARGO_FLAGS)
+	$(RUST_TESTS) slow $(CARGO_FLAGS) --tests
 
 # Runs the long simulations and random searches.
 test-simulated: setup-tests build-tests
-	$(RUST_TESTS) simulated $(CARGO_FLAGS)
+	$(RUST_TESTS) simulated $(CARGO_FLAGS) --tests
+
+# Runs the variants of the Rust tests, for a release gate.
+test-variants: setup-slow build-tests
+	$(RUST_TESTS) variants $(CARGO_FLAGS) --tests
 
 test-pages-slow: setup-slow $(BUILT)
-	$(BROWSER_TESTS) $(PAGES_SLOW)
+	$(BROWSER_TESTS) $(WITHOUT_VARIANTS) $(PAGES_SLOW)
 
 test-openapi: $(BUILT)
 	MERIDIAN_BIN=$(PROGRAMS) bash tests/release/openapi/run.sh --examples 5 --seed 31889

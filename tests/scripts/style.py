@@ -240,8 +240,13 @@ def find_unpinned_actions():
 
 def find_misnamed_tests(rust):
     """Finds tests whose name and `#[ignore]` disagree. Cargo reads the one, nextest the other."""
-    reasons = {"slow_": "slow", "manual_": "(by hand:|make test-release) .+", "": "(needs .+)?"}
-    test = r"((?: *#\[.*\n)+) *(?:async )?fn ((slow_|manual_|)\w+)"
+    reasons = {
+        "slow_": "slow",
+        "variant_": "make test-variants",
+        "manual_": "(by hand:|make test-release) .+",
+        "": "(needs .+)?",
+    }
+    test = r"((?: *#\[.*\n)+) *(?:async )?fn ((slow_|variant_|manual_|)\w+)"
     findings = []
     for path, text in rust.items():
         for attributes, name, prefix in re.findall(f"(?m)^{test}", text):

@@ -44,8 +44,8 @@ fn assert_within(began: Instant, seconds: u64) {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
-async fn slow_half_open_stream_catches_up_after_the_network_returns() {
+#[ignore = "make test-variants"]
+async fn variant_half_open_stream_catches_up_after_the_network_returns() {
     let mut chat = ChatScenario::start().await;
     // The network returns on new links, so the old connections stay dead without closing.
     let ((wan, old), (_wan, new)) = (chat.open_links().await, chat.open_links().await);

@@ -1,4 +1,4 @@
-//! One round of each short fault on real processes; `make chaos` goes on for longer.
+//! One round of the short faults on real processes; `make chaos` goes on for longer.
 
 // Its unit test runs here, so that the program is not compiled a second time.
 #[path = "../src/artifacts.rs"]
@@ -19,12 +19,19 @@ const HALF_FAILURES: [&str; 8] = [
     "follower-disk-slow",
 ];
 
-#[test]
-#[ignore = "slow"]
-fn slow_invariants_hold_under_every_short_fault() {
+/// The faults whose effect depends on real disks and sockets, which the simulation lacks.
+const MAIN_FAULTS: [&str; 4] = [
+    "all-killed",
+    "leader-disk-full",
+    "leader-region-lost",
+    "disk-corrupted",
+];
+
+/// Plays the selected faults, asserts that nothing is lost, and returns the report.
+fn play_rounds(selection: [&str; 2], rounds: u64) -> serde_json::Value {
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
-        .args(["--except", &HALF_FAILURES.join(",")])
-        .args(["--rounds", "19", "--out"])
+        .args(selection)
+        .args(["--rounds", &rounds.to_string(), "--out"])
         .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("chaos"))
         .output()
         .expect("chaos runs");
@@ -36,7 +43,30 @@ fn slow_invariants_hold_under_every_short_fault() {
         let counts = report[field].as_object().into_iter().flatten();
         counts.filter_map(|(_, n)| n.as_u64()).sum::<u64>()
     };
-    assert_eq!(count("faults"), 19, "{report}");
+    assert_eq!(count("faults"), rounds, "{report}");
+    for none in ["acknowledged_lost", "double_owners", "over_capacity"] {
+        assert_eq!(report[none], 0, "{report}");
+    }
+    report
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_invariants_hold_under_the_main_faults() {
+    let rounds = MAIN_FAULTS.len() as u64;
+    let report = play_rounds(["--faults", &MAIN_FAULTS.join(",")], rounds);
+
+    // A run that serves no chats must not pass.
+    for (activity, least) in [("accepted", 8), ("acknowledged", 60), ("messages", 10)] {
+        assert!(report[activity].as_u64() > Some(least), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "make test-variants"]
+fn variant_invariants_hold_under_every_short_fault() {
+    let report = play_rounds(["--except", &HALF_FAILURES.join(",")], 19);
+
     // A run that serves no chats must not pass.
     assert!(report["chats"].as_u64() > Some(50), "{report}");
     assert!(report["accepted"].as_u64() > Some(40), "{report}");
@@ -48,9 +78,6 @@ fn slow_invariants_hold_under_every_short_fault() {
         report["session_expiry"]["rounds"].as_u64() > Some(0),
         "{report}"
     );
-    for none in ["acknowledged_lost", "double_owners", "over_capacity"] {
-        assert_eq!(report[none], 0, "{report}");
-    }
     // Every kind of fault is possible in namespaces; on loopback fewer are, and come more than
     // once.
     let kinds = report["faults"].as_object().map_or(0, |kinds| kinds.len());

@@ -1,5 +1,5 @@
-//! Runs every target on the saved corpus and random mutations of it, in seconds and on a stable
-//! compiler.
+//! Runs every target on the saved corpus, which has the inputs of past bugs, and on random
+//! mutations of it. Both take seconds, and need only a stable compiler.
 
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -65,7 +65,7 @@ fn mutate_input(rng: &mut ChaCha8Rng, saved: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// Runs one target on a separate thread to detect hangs. Saves the input that fails.
-fn hold(name: &'static str) {
+fn hold(name: &'static str, mutations_max: usize) {
     let run = find_target(name).expect("a target of that name");
     let seed: u64 = rand::random();
     let (give, given) = sync_channel::<Vec<u8>>(0);
@@ -86,7 +86,7 @@ fn hold(name: &'static str) {
     loop {
         let input = match inputs.next() {
             Some(input) => input,
-            None if count < MUTATIONS_MAX && began.elapsed() < MUTATION_TIME => {
+            None if count < mutations_max && began.elapsed() < MUTATION_TIME => {
                 count += 1;
                 mutate_input(&mut rng, &saved)
             }
@@ -108,11 +108,17 @@ fn hold(name: &'static str) {
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        mod slow_mutations {
+        #[test]
+        #[ignore = "slow"]
+        fn slow_every_target_takes_its_corpus() {
+            $(hold(stringify!($name), 0);)*
+        }
+
+        mod variant_mutations {
             $(#[test]
-            #[ignore = "slow"]
+            #[ignore = "make test-variants"]
             fn $name() {
-                super::hold(stringify!($name));
+                super::hold(stringify!($name), super::MUTATIONS_MAX);
             })*
         }
 

@@ -109,8 +109,8 @@ async fn slow_fails_if_a_chat_disappears() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
-async fn slow_fails_if_every_tenth_chat_is_rejected() {
+#[ignore = "make test-variants"]
+async fn variant_fails_if_every_tenth_chat_is_rejected() {
     let cluster = LoadTestCluster::start_in(&["eu"]).await;
     let config = "
         regions: [{id: eu, time_zone: Etc/UTC, schedule: day}]

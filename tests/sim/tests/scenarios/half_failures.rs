@@ -165,8 +165,8 @@ async fn a_follower_whose_fsync_hangs_fails_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn slow_the_sun_avoids_a_stuck_leader_until_it_is_healed() {
+#[ignore = "make test-variants"]
+async fn variant_the_sun_avoids_a_stuck_leader_until_it_is_healed() {
     let cluster = ThreeRegionCluster::start_led_by_eu().await;
     let _writers = cluster.start_writes(EU);
 

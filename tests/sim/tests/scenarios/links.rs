@@ -72,14 +72,14 @@ async fn slow_any_dead_link_is_avoided_if_eu_leads() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn slow_any_dead_link_is_avoided_if_us_leads() {
+#[ignore = "make test-variants"]
+async fn variant_any_dead_link_is_avoided_if_us_leads() {
     assert_any_dead_link_is_avoided(US).await;
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn slow_any_dead_link_is_avoided_if_ap_leads() {
+#[ignore = "make test-variants"]
+async fn variant_any_dead_link_is_avoided_if_ap_leads() {
     assert_any_dead_link_is_avoided(AP).await;
 }
 

@@ -45,7 +45,8 @@ use crate::organisation::{BILLING, Organisation, SUPPORT};
 const LAST_DAY: i64 = 21;
 
 #[test]
-fn everything_owed_reaches_a_person_or_now() {
+#[ignore = "slow"]
+fn slow_everything_owed_reaches_a_person_or_now() {
     let mut findings = Findings::default();
     for seed in list_seeds(3) {
         let mut office = build_office(seed, [Habit::Erratic, Habit::Erratic, Habit::DefaultKey]);
@@ -171,7 +172,8 @@ fn check_desks_show_mail(office: &mut Helpdesk) {
 }
 
 #[test]
-fn mondays_mail_costs_visitors_at_most_two_points() {
+#[ignore = "slow"]
+fn slow_mondays_mail_costs_visitors_at_most_two_points() {
     let mut findings = Findings::default();
     let seeds = list_seeds(10);
 

@@ -81,8 +81,8 @@ fn slow_extra_shifts_bring_no_new_breach() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn slow_calm_organisations_have_no_breach() {
+#[ignore = "make test-variants"]
+fn variant_calm_organisations_have_no_breach() {
     assert_calm(1..5);
 }
 
