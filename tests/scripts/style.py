@@ -200,7 +200,8 @@ def find_wrong_sizes():
 
     findings = [] if sizes else ["the table of sizes is missing"]
     for folder, stated in sizes:
-        paths = run_git("ls-files", *(f"{folder}/*.{end}" for end in ("rs", "js", "css")))
+        patterns = [f"{folder}/*.{end}" for end in ("rs", "js", "css")]
+        paths = run_git("ls-files", *patterns, ":(exclude,attr:linguist-generated)")
         lines = sum(
             drop_unit_tests((ROOT / path).read_text("utf-8")).count("\n")
             for path in paths.decode().splitlines()
