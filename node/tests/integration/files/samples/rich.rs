@@ -19,10 +19,11 @@ const END_OF_STORY: &str = "2026-06-09T15:10:00Z";
 
 /// A server on a copy of a rich sample.
 struct RichServer {
-    node: Process,
+    browser: Browser,
     /// The ids of the sample's chats, by their names in the story.
     chats: BTreeMap<String, String>,
     // The node ends before its directory is deleted.
+    _node: Process,
     _dir: TempDir,
 }
 
@@ -107,8 +108,9 @@ impl RichServer {
         let chats = std::fs::read(dir.path().join("chats.json")).unwrap();
         let chats = serde_json::from_slice(&chats).unwrap();
         Self {
-            node,
+            browser: Browser::new(node.listen),
             chats,
+            _node: node,
             _dir: dir,
         }
     }
@@ -122,7 +124,7 @@ impl RichServer {
 
     fn with_key(&self, key: &str) -> Browser {
         let token = format!("Bearer mkey.{key}.the-public-secret-of-the-sample-key-{key}");
-        Browser::new(self.node.listen).with_header("authorization", &token)
+        self.browser.with_header("authorization", &token)
     }
 
     async fn call(&self, method: &str, request: Value) -> Value {
