@@ -1,7 +1,8 @@
 """Carries chats, email, files and searches on three nodes, while 60 days pass in the cluster.
 
-Each day has the same customers' visits. The clocks jump during them, and the nodes run
-their archive, retention and backups. A sample follows when the day's people have left.
+Each day has the same customers' visits. The clocks jump, and the nodes run their archive, retention
+and backups. On odd days, that happens during the visits. On even days, it comes before them, so the
+size of the run's snapshot does not depend on the machine's speed. Only those days are sampled.
 The caller needs a network namespace of its own.
 """
 
@@ -108,9 +109,12 @@ def sample_node(cluster, node):
 
 
 def play_day(cluster, traffic, visits):
-    """Spreads the visits over the day's real time. The clocks jump after the first quarter."""
+    """Spreads the visits over the day's real time. An odd day begins after the first quarter."""
     began = time.monotonic()
     first_number = cluster.day * visits
+    is_even = (cluster.day + 1) % 2 == 0
+    if is_even:
+        cluster.advance_day()
 
     with contextlib.ExitStack() as stack:
         for agent in AGENTS:
@@ -122,7 +126,7 @@ def play_day(cluster, traffic, visits):
             time.sleep(max(0, began + 0.9 * cluster.day_s * index / visits - time.monotonic()))
             jobs.append(pool.submit(traffic.visit, first_number + index))
             if index == visits // 4:
-                jobs.append(pool.submit(begin_next_day, cluster, traffic))
+                jobs.append(pool.submit(review_day if is_even else begin_day, cluster, traffic))
         for job in jobs:
             job.result()
 
@@ -132,8 +136,12 @@ def play_day(cluster, traffic, visits):
     wait_for(f"day {cluster.day} has a backup", lambda: cluster.day in list_backup_days(cluster))
 
 
-def begin_next_day(cluster, traffic):
+def begin_day(cluster, traffic):
     cluster.advance_day()
+    review_day(cluster, traffic)
+
+
+def review_day(cluster, traffic):
     traffic.supervise()
 
     day = cluster.day
@@ -275,6 +283,8 @@ def soak(cluster, visits):
         for _ in range(DAYS):
             play_day(cluster, traffic, visits)
             cluster.compare_hashes()
+            if cluster.day % 2:
+                continue
 
             rows = [sample_node(cluster, node) for node in NODES]
             table.writerows(([] if samples else [rows[0]]) + [row.values() for row in rows])

@@ -5,7 +5,7 @@ import unittest
 from levels import Tolerance, measure_trend
 from run import AUDIT_RECORD_BYTES, KIB, judge_figure
 
-DAYS = range(1, 61)
+DAYS = range(2, 61, 2)
 
 TOLERANCE = Tolerance(5)
 
@@ -19,7 +19,7 @@ class LevelTest(unittest.TestCase):
         self.assertTrue(is_level([10 * min(day, 30) for day in DAYS]))
 
     def test_spikes_a_sawtooth_and_a_fall_are_level(self):
-        self.assertTrue(is_level([900 if day in (52, 57, 60) else 100 for day in DAYS]))
+        self.assertTrue(is_level([900 if day in (52, 60) else 100 for day in DAYS]))
         self.assertTrue(is_level([100 + 50 * (day % 5) for day in DAYS]))
         self.assertTrue(is_level([1000 - 10 * day for day in DAYS]))
 
