@@ -24,6 +24,8 @@ export default defineConfig({
     },
     { name: "plans", testMatch: PLANS },
   ],
+  // The tests are plain JavaScript, so Babel need not translate them.
+  build: { external: ["**/*.js"] },
   outputDir: join(TARGET, "playwright"),
   // Tests often wait for a timer, so one more worker keeps the processors busy.
   workers: Math.min(availableParallelism() + 1, 6),

@@ -41,6 +41,8 @@ export function describeLaunch({ prefersShell = false } = {}) {
       ...["--disable-component-update", "--disable-sync", "--no-proxy-server"],
       "--disable-audio-output",
       `--disable-features=${DISABLED_FEATURES}`,
+      // A page closes before optimised code repays its compilation.
+      "--js-flags=--no-turbofan --no-maglev",
       // With frames in other processes, a click right after a layout change can hit the wrong frame.
       "--disable-site-isolation-trials",
       "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
+import { hash, randomBytes, randomUUID } from "node:crypto";
 import { openPage } from "./browser.js";
 import { Shop } from "./shop.js";
 import { eventually } from "./wait.js";
@@ -220,8 +220,16 @@ export class Office extends Shop {
     return agents.map(({ id }) => id);
   }
 
-  createKey(name, role = "agent") {
-    return this.cluster.createKey(`key-${randomUUID()}`, role, `--for=${name}`);
+  /** Creates a person's key through the API, which is cheaper than starting the command line. */
+  async createKey(subject, role = "agent") {
+    const apiKeyId = `key-${randomUUID()}`;
+    const secret = randomBytes(32).toString("hex");
+    await this.cluster.call("AccessService/CreateApiKey", {
+      requestId: apiKeyId,
+      apiKey: { apiKeyId, role, subject },
+      secretSha256: hash("sha256", secret, "base64"),
+    });
+    return `mkey.${apiKeyId}.${secret}`;
   }
 
   /** Opens an empty page in a browser profile of its own. */
