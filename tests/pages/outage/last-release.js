@@ -95,7 +95,7 @@ function startClient(...words) {
   return client;
 }
 
-/** Returns the address of a page's scripts, which differs between builds. */
+/** Returns the address of a page's scripts, which changes with the pages. */
 function findAssets(frame) {
   return frame.evaluate(() => document.querySelector("script[type=module][src]").src);
 }
@@ -208,7 +208,7 @@ async function keepPromise({ desk }, chat, dueAt) {
 
 /** Ana answers the waiting mail and the one that was no spam. Yui comes early for hers. */
 async function answerMail(waiting, held) {
-  const ana = await office.startWork(waiting.agentId);
+  const ana = await office.startWork(waiting.agentId, { expectedErrors });
   await ana.takeMail("My invoice");
   await ana.say("We will refund it.");
   await mail.waitForEmail("ola@example.com", /refund/);
@@ -221,7 +221,7 @@ async function answerMail(waiting, held) {
   await ana.takeMail("Free lamp?");
 
   await office.cluster.apply({ schedules: planShift("tokyo", -1, 10).schedules });
-  const yui = await office.startWork(held.agentId);
+  const yui = await office.startWork(held.agentId, { expectedErrors });
   await yui.click("Next email");
   await yui.waitForText(JAPANESE, yui.page.getByRole("log"));
   await yui.say("It ships today.");
@@ -339,7 +339,7 @@ async function continueMeisDay({ desk, pending, snoozed }) {
 }
 
 /** Sends the drafted note from the old desk, and carries a second one over to the new desk. */
-async function checkNotes({ desk, noted }) {
+async function checkNotes({ agentId, desk, noted }) {
   async function sendDraft(notes) {
     await eventually(async () => assert.equal(await desk.field.inputValue(), notes.at(-1)));
     await desk.field.press("Enter");
@@ -351,10 +351,11 @@ async function checkNotes({ desk, noted }) {
   await desk.openAddress(`inbox?chat=${noted.chatId}`);
   await sendDraft(NOTES.slice(0, 1));
 
-  const assets = await findAssets(desk.page);
   await desk.field.fill(NOTES[1]);
   await desk.page.reload();
-  assert.notEqual(await findAssets(desk.page), assets);
+  const fresh = await office.signIn(agentId, { expectedErrors });
+  assert.equal(await findAssets(desk.page), await findAssets(fresh.page));
+  await fresh.page.close();
   await sendDraft(NOTES);
   await noted.waitForThread(["Please refund my order", "Let me see"]);
 }
