@@ -173,7 +173,8 @@ async fn a_stranger_reaches_only_the_documented_paths() {
     // Only a page names the current version of the files.
     let mut browser = Browser::new(fixture.node.listen);
     let desk = browser.get("/desk").await.text().await.expect("a page");
-    let file = desk.split('"').find(|text| text.starts_with("/assets/"));
+    let is_script = |text: &&str| text.starts_with("/assets/") && text.ends_with(".js");
+    let file = desk.split('"').find(is_script);
     if stranger.is_answered(file.expect("a file")).await {
         answered.insert("/assets/…".to_owned());
     }
