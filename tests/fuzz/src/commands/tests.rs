@@ -48,7 +48,8 @@ fn list_cases_of(command: &Command) -> Vec<String> {
 }
 
 #[test]
-fn the_core_accepts_every_command_from_the_fuzzer() {
+#[ignore = "make test-variants"]
+fn variant_the_core_accepts_every_command_from_the_fuzzer() {
     let mut missing = &list_cases("command") | &list_cases("change");
     assert!(missing.contains("startchat") && missing.contains("putqueue"));
 

@@ -172,8 +172,8 @@ fn check_desks_show_mail(office: &mut Helpdesk) {
 }
 
 #[test]
-#[ignore = "slow"]
-fn slow_mondays_mail_costs_visitors_at_most_two_points() {
+#[ignore = "make test-variants"]
+fn variant_mondays_mail_costs_visitors_at_most_two_points() {
     let mut findings = Findings::default();
     let seeds = list_seeds(10);
 
