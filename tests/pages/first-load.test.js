@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { recordDownloads } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { GATE, test } from "./harness/test.js";
 import { expectTrips } from "./harness/traffic.js";
 
 /** Fails if a load has more requests or more trips in a row than its limits. */
@@ -40,6 +40,26 @@ test.describe("the first load", () => {
       checkLimits(load, { requests: 12, trips: 4 });
       await checkSize({ kilobytes: 155, requests: 5 });
     }
+  });
+
+  test("of the desk finds its agent even if a proxy drops that header", GATE, async () => {
+    const [bruno] = await office.hire("proxy", ["Bruno"]);
+    const asked = [];
+    function prepare(page) {
+      page.on("request", (request) => {
+        if (request.url().endsWith("/GetDesk")) asked.push(request.postDataJSON().agentId);
+      });
+      return page.addInitScript(() => {
+        const { get } = Headers.prototype;
+        Headers.prototype.get = function (name) {
+          return name === "meridian-agent" ? null : get.call(this, name);
+        };
+      });
+    }
+
+    const desk = await office.signIn(bruno, { prepare });
+    await desk.waitForText("Hello, Bruno");
+    assert.deepEqual(asked, [undefined, bruno]);
   });
 
   test("of the widget takes at most 8 requests, 3 in a row after the click", async () => {

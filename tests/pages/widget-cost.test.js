@@ -1,8 +1,10 @@
 // Counts the widget's waits for the leader, and its trips to a node that it could leave.
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { startCounting, useMetricsPort } from "./harness/counts.js";
 import { MailServer } from "./harness/mail.js";
 import { Shop, Visitor } from "./harness/shop.js";
-import { GATE, test } from "./harness/test.js";
+import { GATE, expect, test, useDirectory } from "./harness/test.js";
 import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
 import { expectTrips } from "./harness/traffic.js";
 
@@ -26,14 +28,26 @@ async function pickFromMenu(visitor, name) {
 test.describe("the cost of the widget", () => {
   const formatMetricsFlag = useMetricsPort();
   const mail = new MailServer();
+  const attachments = useDirectory();
+  // The node's first sweep of its files also waits for the leader, and then deletes this one.
+  const orphan = join(attachments, "chats/unknown/file");
+  test.beforeAll(() => {
+    mkdirSync(dirname(orphan), { recursive: true });
+    writeFileSync(orphan, "");
+  });
   // With an address of its own, the node also starts the code for failover.
   const shop = new Shop({
     nodeUrls: true,
     flags: (origin) => [
       formatMetricsFlag(),
       ...mail.listFlags(origin),
-      "--attachments=attachments",
+      `--attachments=${attachments}`,
     ],
+  });
+  test.beforeAll(async () => {
+    // The sweep begins after the cluster's first audited change.
+    await shop.openQueue({ names: [] });
+    await expect.poll(() => existsSync(orphan)).toBe(false);
   });
 
   /** Checks that an action causes exactly these waits. */
