@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { get } from "node:http";
@@ -48,7 +49,8 @@ test.describe("make try", () => {
 });
 
 test.describe.serial("meridian try", () => {
-  const trial = new Trial();
+  // The tutorial reads no report, and the example week takes long to generate.
+  const trial = new Trial("--no-example");
 
   test("follows the first tutorial in one browser", async () => {
     test.slow();
@@ -141,7 +143,49 @@ test.describe.serial("meridian try", () => {
     });
   });
 
-  test("starts with a week of example chats, and says so", GATE, async () => {
+  test("gives both questions that its website suggests a topic", async () => {
+    const page = await openPage(trial.browser);
+    await page.goto(trial.findAddress("website"));
+
+    const [charge, lamp] = await page.locator("q").allTextContents();
+    const match = (text) => trial.run(["topics", "test", text]).stdout;
+    assert.match(match(charge), /^topic 'payments'; prefers skill 'payments'/);
+    assert.match(match(lamp), /^topic 'repairs'/);
+    assert.match(match("Hello"), /^no topic/);
+  });
+
+  test("lets only its own page stop a region, and only one", async () => {
+    const stop = async (region, headers) =>
+      (await trial.control({ action: "stop", region }, headers)).status;
+    assert.equal(await stop("dublin", { origin: "https://a.example" }), 403);
+    assert.equal(await stop("dublin", { authorization: "Bearer guess" }), 401);
+    assert.equal((await trial.control(undefined, { authorization: "" })).status, 401);
+    // After DNS rebinding, a request names the other website as its host.
+    const rebound = get(trial.firstAddress, { family: 4, headers: { host: "a.example" } });
+    assert.equal((await once(rebound, "response"))[0].resume().statusCode, 403);
+
+    assert.equal(await stop("denver"), 200);
+    assert.equal(await stop("dublin"), 409);
+  });
+
+  test("checks access, and leaves nothing behind", async () => {
+    const board = new URL(
+      "/livechat.v1.PageService/WatchWallboard",
+      trial.findAddress("supervisor"),
+    );
+    assert.equal((await fetch(board)).status, 401);
+    trial.program.kill("SIGINT");
+    await trial.exited;
+    assert.deepEqual(readdirSync(trial.directory), []);
+    for (const address of [board, ...trial.endpoints.split(",")])
+      await assert.rejects(fetch(address));
+  });
+});
+
+test.describe("the other pages of meridian try", GATE, () => {
+  const trial = new Trial();
+
+  test("starts with a week of example chats, and says so", async () => {
     const page = await openPage(trial.browser, { viewport: { width: 1440, height: 1180 } });
     await page.goto(trial.findAddress("supervisor"));
     await page.getByRole("button", { name: "Reports" }).click();
@@ -155,7 +199,7 @@ test.describe.serial("meridian try", () => {
     await page.getByRole("link", { name: /^Received [1-9].* was [1-9]/ }).waitFor();
   });
 
-  test("lets its operator give a person access", GATE, async () => {
+  test("lets its operator give a person access", async () => {
     const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("operator"));
     await page.getByRole("button", { name: "People" }).click();
@@ -169,8 +213,13 @@ test.describe.serial("meridian try", () => {
     await page.getByText("Hello, Jonas Richter").waitFor();
   });
 
-  test("shows the visitor's email, and takes replies", GATE, async () => {
-    const start = { requestId: "start", queueId: "website", languages: ["en"], topic: "My lamp" };
+  test("shows the visitor's email, and takes replies", async () => {
+    const start = {
+      requestId: randomUUID(),
+      queueId: "website",
+      languages: ["en"],
+      topic: "My lamp",
+    };
     const { chatId } = (await trial.call("VisitorService/StartChat", start)).chat;
     const address = "kim@example.com";
     await trial.call("VisitorService/SetContactDetails", {
@@ -209,7 +258,7 @@ test.describe.serial("meridian try", () => {
     assert.equal(receive(`${token}0`, unknown), 75);
   });
 
-  test("shows the answer bot on a page of its own", GATE, async () => {
+  test("shows the answer bot on a page of its own", async () => {
     const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("bot"));
     const visitor = await Visitor.openWidget(page);
@@ -217,43 +266,5 @@ test.describe.serial("meridian try", () => {
     await visitor.click("Delivery times");
     await visitor.waitForText("Orders arrive within three working days.");
     await inspect(page, "example-bot");
-  });
-
-  test("gives both questions that its website suggests a topic", async () => {
-    const page = await openPage(trial.browser);
-    await page.goto(trial.findAddress("website"));
-
-    const [charge, lamp] = await page.locator("q").allTextContents();
-    const match = (text) => trial.run(["topics", "test", text]).stdout;
-    assert.match(match(charge), /^topic 'payments'; prefers skill 'payments'/);
-    assert.match(match(lamp), /^topic 'repairs'/);
-    assert.match(match("Hello"), /^no topic/);
-  });
-
-  test("lets only its own page stop a region, and only one", async () => {
-    const stop = async (region, headers) =>
-      (await trial.control({ action: "stop", region }, headers)).status;
-    assert.equal(await stop("dublin", { origin: "https://a.example" }), 403);
-    assert.equal(await stop("dublin", { authorization: "Bearer guess" }), 401);
-    assert.equal((await trial.control(undefined, { authorization: "" })).status, 401);
-    // After DNS rebinding, a request names the other website as its host.
-    const rebound = get(trial.firstAddress, { family: 4, headers: { host: "a.example" } });
-    assert.equal((await once(rebound, "response"))[0].resume().statusCode, 403);
-
-    assert.equal(await stop("denver"), 200);
-    assert.equal(await stop("dublin"), 409);
-  });
-
-  test("checks access, and leaves nothing behind", async () => {
-    const board = new URL(
-      "/livechat.v1.PageService/WatchWallboard",
-      trial.findAddress("supervisor"),
-    );
-    assert.equal((await fetch(board)).status, 401);
-    trial.program.kill("SIGINT");
-    await trial.exited;
-    assert.deepEqual(readdirSync(trial.directory), []);
-    for (const address of [board, ...trial.endpoints.split(",")])
-      await assert.rejects(fetch(address));
   });
 });
