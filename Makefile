@@ -21,8 +21,10 @@ PROGRAMS = $(abspath $(or $(MERIDIAN_BIN),$(BIN)))
 BUILT = $(if $(MERIDIAN_BIN),,build)
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 
-# Release builds ignore the prebuilt RocksDB and its library path. They compile it and link it statically.
-RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release --features jemalloc
+# Release builds undo the shortcuts of `make setup`. They compile RocksDB and link it statically, and
+# keep all of AWS-LC's sources of randomness.
+RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" AWS_LC_SYS_NO_JITTER_ENTROPY=0 \
+	cargo build --locked --release --features jemalloc
 SHIPPED_CRATES = -p meridian-node -p meridian-cli
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh

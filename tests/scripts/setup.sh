@@ -97,6 +97,8 @@ write_cargo_config() { # [LIBRARY_DIRECTORY]
     echo
     echo '[env]'
     echo "CXX = \"$compiler\""
+    # This second source of randomness, beside the kernel's, doubles the cost of a short command.
+    echo 'AWS_LC_SYS_NO_JITTER_ENTROPY = "1"'
     if [ $# = 1 ]; then
       echo "ROCKSDB_LIB_DIR = \"$1\""
       echo
