@@ -57,7 +57,7 @@ test.describe("the supervisor's desk", () => {
     await bruno.waitForText("This chat is no longer yours");
   });
 
-  test("answers, assigns and closes what waits", GATE, async () => {
+  test("answers, assigns and closes what waits", async () => {
     const [agent] = await office.hire("weekend", ["Noor Haddad"]);
     const contactDetails = { name: "Ana Lima" };
     const [invoice, spam] = await Promise.all([

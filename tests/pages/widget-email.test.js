@@ -128,7 +128,7 @@ test.describe("email in the widget", () => {
     await inspect(page, "widget-link-expired");
   });
 
-  test("shows an address that the staff typed only to the holder of its link", GATE, async () => {
+  test("shows an address that the staff typed only to the holder of its link", async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
     const visitor = await shop.visit();
     await visitor.say("Where is my parcel?");
