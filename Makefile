@@ -71,7 +71,7 @@ test: setup-tests build ## tier 1: test the router, real nodes, the command line
 	$(RUST_TESTS) quick $(CARGO_FLAGS) $(addprefix --test ,$(QUICK_PROGRAMS))
 	$(BROWSER_TESTS) $(WITHOUT_VARIANTS) $(PAGES_QUICK)
 
-test-all: test test-unit test-slow test-simulated test-pages-slow test-openapi ## tier 2: also the unit tests, the slow tests and simulations, as in CI
+test-all: test test-unit test-slow test-simulated test-pages-slow ## tier 2: also the unit tests, the slow tests and simulations, as in CI
 
 test-release: ## tier 3: the tests that gate a release; ARGS=--list or --help
 	@python3 -B tests/release/run.py $(ARGS)
@@ -210,9 +210,6 @@ test-variants: setup-slow build-tests
 
 test-pages-slow: setup-slow $(BUILT)
 	$(BROWSER_TESTS) $(WITHOUT_VARIANTS) $(PAGES_SLOW)
-
-test-openapi: $(BUILT)
-	MERIDIAN_BIN=$(PROGRAMS) bash tests/release/openapi/run.sh --examples 5 --seed 31889
 
 # Runs clippy with warnings as errors. It also type-checks the benchmarks, which CI does not build.
 lint: setup

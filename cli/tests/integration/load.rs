@@ -405,8 +405,8 @@ async fn prints_no_zero_for_what_a_run_did_not_measure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
-async fn slow_sends_messages_on_request() {
+#[ignore = "make test-variants"]
+async fn variant_sends_messages_on_request() {
     let cluster = LoadTestCluster::start().await;
     let report = cluster
         .run_scenario(SHORT, &["--chats=8", "--messages"])

@@ -263,8 +263,8 @@ async fn stream_bot_answers_one_turn_and_misses_the_next() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
-async fn slow_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
+#[ignore = "make test-variants"]
+async fn variant_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
     let queue = Queue {
         idle_warning: to_duration(0),
         idle_timeout: to_duration(0),

@@ -84,8 +84,8 @@ async fn variant_any_dead_link_is_avoided_if_ap_leads() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
-async fn slow_a_flapping_link_moves_the_leader_once() {
+#[ignore = "make test-variants"]
+async fn variant_a_flapping_link_moves_the_leader_once() {
     for (down_s, up_s) in [(10, 10), (40, 110)] {
         let cluster = ThreeRegionCluster::start_led_by_eu().await;
         let _writers = cluster.start_writes(EU);

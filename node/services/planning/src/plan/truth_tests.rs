@@ -476,8 +476,8 @@ fn get_id(agent: &Option<api::EventAgent>) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
-fn slow_predicts_a_smaller_team_with_hourly_pauses() {
+#[ignore = "make test-variants"]
+fn variant_predicts_a_smaller_team_with_hourly_pauses() {
     let world = World {
         rest: Some(Millis::from_mins(5)),
         ..LARGE
