@@ -214,13 +214,22 @@ test.describe("the other pages of meridian try", GATE, () => {
   });
 
   test("shows the visitor's email, and takes replies", async () => {
-    const start = {
-      requestId: randomUUID(),
-      queueId: "website",
-      languages: ["en"],
-      topic: "My lamp",
-    };
+    const start = { requestId: randomUUID(), queueId: "website", languages: ["en"] };
     const { chatId } = (await trial.call("VisitorService/StartChat", start)).chat;
+    // Only a chat with a reply has a transcript.
+    await trial.call("SupervisorService/SuperviseChat", {
+      requestId: randomUUID(),
+      supervisorId: "sam",
+      chatId,
+      mode: "SUPERVISION_MODE_BARGE",
+    });
+    await trial.call("ConversationService/SendMessages", {
+      chatId,
+      staff: { actor: "sam" },
+      senderId: randomUUID(),
+      firstSequence: 1,
+      messages: [{ text: "Welcome" }],
+    });
     const address = "kim@example.com";
     await trial.call("VisitorService/SetContactDetails", {
       requestId: "a",
@@ -232,7 +241,7 @@ test.describe("the other pages of meridian try", GATE, () => {
     await mailbox.goto(trial.findAddress("mailbox"));
     await trial.call("FileService/EmailTranscript", { requestId: "b", chatId, address });
     const email = mailbox.locator("article", { hasText: "Your chat with" });
-    await email.frameLocator("iframe").getByText("My lamp").waitFor();
+    await email.frameLocator("iframe").getByText("Welcome").waitFor();
     await email.getByLabel("Your reply").fill("Order 77");
     await email.getByRole("button", { name: "Reply" }).click();
     await email.getByText("Your reply is in the chat.").waitFor();
