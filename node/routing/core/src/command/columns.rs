@@ -3,7 +3,8 @@
 use super::NewChat;
 use crate::ids::ChatId;
 use crate::model::account::{AccountChange, AccountRole};
-use crate::model::conversation::MessageBatch;
+use crate::model::conversation::{EntryRow, MessageBatch};
+use crate::model::redaction::Redaction;
 
 /// Text that counts against a visitor's storage budget.
 pub enum StoredText<'a> {
@@ -27,7 +28,43 @@ pub enum Wake<'a> {
     Outbox,
 }
 
+/// The thing that a command takes away, and that a restore of an older backup must not give back.
+pub enum Ending<'a> {
+    /// Access by the configuration, an account or a credential, a visitor's right to chat, or whole
+    /// chats. The state after the command tells what is left.
+    Access,
+    /// The way into the changed chats, by a browser or by the links to an address.
+    ChatAccess,
+    /// The content of a message.
+    Message {
+        /// The message without its content.
+        row: &'a EntryRow,
+        /// True if the chat's topic copies the message.
+        clears_topic: bool,
+    },
+    /// A person's emails in the chat of another.
+    Redaction(&'a Redaction),
+    /// The line of the ignored email with this id.
+    IgnoredEmail(&'a str),
+}
+
 impl AccountChange {
+    /// Returns true if the change can end a role, an address or a session on purpose.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
+    pub(super) fn can_end_access(&self) -> bool {
+        match self {
+            Self::CreateLink { .. } | Self::EndSession(_) | Self::Delete => true,
+            Self::EmailLink
+            | Self::SignIn { .. }
+            | Self::RecordSession(_)
+            | Self::UseSession(_)
+            | Self::SetDisplayName(_) => false,
+        }
+    }
+
     /// Returns the streams whose session the change can end. A whole shift signs in within minutes,
     /// so a link or a sign-in must not wake the streams of others.
     #[deny(
@@ -60,12 +97,13 @@ macro_rules! define_columns {
         let $version:ident;
         $(
             Command::$variant:ident $fields:tt
-            [$audit:tt $mask:tt $limit:tt $store:tt $start:tt $wake:tt]
+            [$audit:tt $mask:tt $limit:tt $store:tt $start:tt $wake:tt $end:tt]
             $(audit: $action:expr;)?
             $(mask: $free_text:expr;)?
             $(limit: $chat:expr;)?
             $(store: $stored:expr;)?
             $(wake: $tasks:expr;)?
+            $(end: $ending:expr;)?
         )*
     ) => {
         #[allow(unused_variables, reason = "a row binds the fields of all its columns")]
@@ -110,6 +148,19 @@ macro_rules! define_columns {
                 match self {
                     $(Self::$variant $fields => read_cell!($variant wake $wake $($tasks)?),)*
                 }
+            }
+
+            /// Returns the thing that the command takes away, if a restore must not undo it.
+            pub fn find_ending(&self) -> Option<Ending<'_>> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant end $end $($ending)?),)*
+                }
+            }
+
+            /// Lists the variants that can take something away, so that a test can cover each.
+            pub fn list_ending_variants() -> impl Iterator<Item = &'static str> {
+                let rows = [$((stringify!($variant), stringify!($end))),*];
+                rows.into_iter().filter_map(|(name, end)| (end == "yes").then_some(name))
             }
         }
     };

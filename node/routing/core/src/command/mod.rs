@@ -18,7 +18,7 @@ use std::num::{NonZeroU32, NonZeroU64};
 use meridian_markup::TextSpan;
 use meridian_time::{Millis, UtcTime};
 
-pub use self::columns::{StoredText, Wake};
+pub use self::columns::{Ending, StoredText, Wake};
 pub use self::free_text::{FreeText, TextOwner};
 pub use self::received::ReceivedMessage;
 pub use self::returned::ReturnedAnswer;

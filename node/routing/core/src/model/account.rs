@@ -103,6 +103,13 @@ pub struct SignInLink {
 }
 
 impl Account {
+    /// Ends the sessions, the link and a sponsor's right to a link, as a restore does.
+    pub fn end_credentials(&mut self) {
+        self.sessions.clear();
+        self.link = None;
+        self.sponsor = None;
+    }
+
     /// Returns the link, unless it has expired.
     pub fn open_link(&self, now: UtcTime) -> Option<SignInLink> {
         self.link.filter(|link| now < link.until)
