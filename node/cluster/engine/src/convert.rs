@@ -25,6 +25,7 @@ pub mod history;
 pub mod hold;
 mod hooks;
 mod invitation;
+pub mod journal;
 mod model;
 mod nodes;
 pub mod outbox;

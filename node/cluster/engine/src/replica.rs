@@ -41,7 +41,7 @@ use tokio::time::Instant;
 use crate::apply_watch::ApplyWatch;
 use crate::cluster_time::LogTime;
 use crate::command_trace::CommandTracer;
-use crate::convert::{command, entity, history};
+use crate::convert::{command, entity, history, journal};
 use crate::subscriptions::Subscriptions;
 
 /// The rules of this build: a digest of the sources that decide the result of a command.
@@ -358,6 +358,7 @@ impl StateMachine for RoutingStateMachine {
         if state.untranslated_chats().next().is_some() {
             self.subscriptions.notify_translations();
         }
+        let journal_row = journal::encode_row(&stamped.command, &outcome, &state);
         drop(state);
 
         notify_command(&self.subscriptions, &stamped.command);
@@ -369,7 +370,7 @@ impl StateMachine for RoutingStateMachine {
             self.subscriptions.notify_outbox();
         }
 
-        let history = history::encode_outcome(&outcome);
+        let history = history::encode_outcome(&outcome).chain(journal_row);
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);
         self.has_slow_command |= apply_watch.find_stuck().is_some();

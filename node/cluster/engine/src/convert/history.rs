@@ -14,7 +14,7 @@ use super::command::{read_change, write_change};
 use super::model::{decode_stored, require_field};
 use super::series::{AUDIT_PREFIX, EVENT_PREFIX, Series};
 use super::stored::{Stored as _, read_record};
-use super::{CodecError, archive, channel, conversation, event};
+use super::{CodecError, archive, channel, conversation, event, journal};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -209,6 +209,7 @@ pub fn check_record(key: &[u8], value: &[u8]) -> Result<(), CodecError> {
         Some(b'w') => decode_change(value).map(drop),
         Some(CLUSTER_ORIGIN_PREFIX) => decode_cluster_origin(value).map(drop),
         Some(EVENT_PREFIX) => event::decode_event(value).map(drop),
+        Some(journal::JOURNAL_PREFIX) => journal::decode_entry(value).map(drop),
         // These values are not messages.
         Some(
             archive::OWNER_PREFIX

@@ -8,6 +8,7 @@ mod conversations;
 mod entries;
 mod error;
 mod events;
+mod journal;
 mod mentions;
 mod series;
 

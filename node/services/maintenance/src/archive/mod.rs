@@ -138,10 +138,7 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
     let pruned = pruned.and(edit_archive(group, pack::prune_redacted_chats).await);
     edit_archive(group, pack::delete_stale_listings).await?;
     let shared = plan.clone();
-    edit_archive(group, move |editor| {
-        pack::delete_old_digests(editor, &shared)
-    })
-    .await?;
+    edit_archive(group, move |editor| pack::delete_old_rows(editor, &shared)).await?;
     let pruned = pruned.and(archive_series(group, &plan).await);
     delete_replaced_data(driver, plan.log_expired_through()).await?;
     // A rebuilt node at once repeats the newest run. Sparing that one leaves time for an analysis.

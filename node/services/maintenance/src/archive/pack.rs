@@ -11,6 +11,7 @@ use meridian_engine::convert::archive::{
 };
 use meridian_engine::convert::channel::{DIGEST_PREFIX, is_digest_expired};
 use meridian_engine::convert::history;
+use meridian_engine::convert::journal::{JOURNAL_PREFIX, is_row_expired};
 use meridian_engine::history::read_whole_chat;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::ArchiveEditor;
@@ -161,20 +162,28 @@ pub(super) fn delete_stale_listings(editor: &ArchiveEditor) -> Result<(), Storag
     Ok(())
 }
 
-/// Deletes the digests of received messages that no provider repeats any more.
-pub(super) fn delete_old_digests(
+/// Deletes the digests of received messages that no provider repeats any more, and the rows of the
+/// journal that no backup needs any more.
+pub(super) fn delete_old_rows(
     editor: &ArchiveEditor,
     plan: &ArchivePlan,
+) -> Result<(), StorageError> {
+    delete_rows_if(editor, DIGEST_PREFIX, |at| is_digest_expired(at, plan))?;
+    delete_rows_if(editor, JOURNAL_PREFIX, |row| is_row_expired(row, plan))
+}
+
+fn delete_rows_if(
+    editor: &ArchiveEditor,
+    prefix: u8,
+    is_expired: impl Fn(&[u8]) -> bool,
 ) -> Result<(), StorageError> {
     let view = editor.view_flushed()?;
     let mut cursor = Some(Vec::new());
     while let Some(after) = cursor.take() {
-        let rows = view.read_rows(&[DIGEST_PREFIX], &after, PAGE_CHATS)?;
+        let rows = view.read_rows(&[prefix], &after, PAGE_CHATS)?;
         cursor = rows.keys().next_back().cloned();
 
-        let old = rows
-            .into_iter()
-            .filter(|(_, at)| is_digest_expired(at, plan));
+        let old = rows.into_iter().filter(|(_, value)| is_expired(value));
         let old: Vec<_> = old
             .map(|(key, value)| log::KeyValue { key, value })
             .collect();
