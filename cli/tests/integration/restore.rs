@@ -305,7 +305,7 @@ async fn a_manual_backup_has_the_key_and_the_files_of_a_scheduled_one() {
         assert_eq!(created["copiedParts"], copied, "{created}");
     }
     let identity = BackupIdentity::read_file(key.as_ref()).unwrap();
-    let reader = BackupReader::open(manual.as_ref(), Some(identity), dir.path()).await;
+    let reader = BackupReader::open(manual.as_ref(), Some(identity), dir.path(), None).await;
     let reader = reader.unwrap();
     let part = BackupPart::attachment(chat.trim(), "visitor-1", 6).unwrap();
     let mut content = Vec::new();

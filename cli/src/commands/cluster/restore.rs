@@ -67,6 +67,10 @@ pub struct RestoreArgs {
     /// the new one. Without this, the restore is a trial that stops nothing
     #[arg(long)]
     replace_cluster: bool,
+    /// Undo a mistake: leave out the changes of people, accounts and the configuration from this
+    /// time on, such as 2026-11-25T14:30Z. From a store, take the last backup before it
+    #[arg(long, value_name = "TIME")]
+    replay_until: Option<String>,
     #[command(flatten)]
     first: FirstNodeArgs,
 }
@@ -177,6 +181,11 @@ pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(),
             .then(|| "--skip-attachments".into()),
     );
     flags.extend(command.replace_cluster.then(|| "--replace-cluster".into()));
+    flags.extend(
+        command
+            .replay_until
+            .map(|at| format_flag("replay-until", at)),
+    );
     command
         .first
         .create_node(output, &program, "restore", &command.from, flags)

@@ -168,8 +168,8 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
     }
     if !erased.redacted_chat_ids.is_empty() {
         context.output.print_note(
-            "A restore of an earlier backup brings back the emails in the chats of others. Repeat \
-             this command after such a restore.",
+            "A location of manual backups learns of the emails in the chats of others with its \
+             next `meridian backup create`.",
         );
     }
     Ok(())

@@ -80,6 +80,18 @@ pub enum BackupStoreError {
         /// The part's name.
         part: String,
     },
+    /// A file of the journal is damaged, or the private key does not open it.
+    #[error(
+        "the journal's file {place} cannot be read: {why}. If the backups' key has changed, put \
+         both private keys into the --identity file. Otherwise move that file out of the store, \
+         and repeat the removals of access and messages that the summary does not list"
+    )]
+    Journal {
+        /// The file.
+        place: String,
+        /// The cause.
+        why: String,
+    },
     /// The parts that a backup needs are unknown.
     #[error(
         "{0} has no .pages or .parts file, so no unused part is deleted: give it its old name, or \

@@ -10,11 +10,12 @@
 //! | `pages/DIGEST` | the keys of some parts, shared by all backups that need exactly these |
 //! | `parts-KEY/PART` | an archive file or an attachment, shared by all backups for that key |
 //! | `*.erased` | ids of erased chats |
-//! | `LINEAGE-INDEX.keys` | fingerprints of the API keys that exist at a log index |
+//! | `journal/LINEAGE-INDEX-DIGEST.KIND` | what was taken away up to a log index |
+//! | `LINEAGE-INDEX.keys` | the API keys at a log index, from release 0.4 or earlier |
 //! | `*.sweep` | a marker that exists while unused parts are deleted |
 //!
-//! Backups and parts may be encrypted. The other files hold only ids, so that a node can thin
-//! backups without the private key.
+//! Backups, parts and the journal may be encrypted. The other files hold only ids, so that a node
+//! can thin backups without the private key.
 
 use std::path::Path;
 
@@ -22,6 +23,7 @@ mod blobs;
 mod directory;
 mod encryption;
 mod error;
+mod journal;
 mod lists;
 mod manifest;
 mod names;
@@ -38,6 +40,7 @@ mod writer;
 pub use blobs::{BlobStore, BlobStream, stream_file};
 pub use encryption::{BackupIdentity, BackupRecipient, RecipientError, create_key_file};
 pub use error::BackupStoreError;
+pub use journal::{JOURNAL_PART, JournalKind, NewJournalFile};
 pub use lists::ApiKeyList;
 pub use names::{BackupId, BackupKind, BackupPart, NameError, digest_name};
 pub use reader::BackupReader;

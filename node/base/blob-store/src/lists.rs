@@ -1,6 +1,9 @@
-//! Keeps two lists beside the backups, so that a restore does not undo later deletions.
+//! Keeps the list of erased chats beside the backups, and reads the lists of API keys that release
+//! 0.4 and earlier ones wrote.
 //!
-//! Writers only add files or delete superseded ones, so concurrent writers lose nothing.
+//! Erased chats are not in the [journal](crate::journal), because they count for ever and for every
+//! cluster that uses the store. Writers only add files or delete superseded ones, so concurrent
+//! writers lose nothing.
 
 use std::collections::BTreeSet;
 
@@ -92,30 +95,6 @@ impl BackupStore {
             fingerprints: fingerprints
                 .ok_or_else(|| BackupStoreError::Missing(self.full_name(&key)))?,
         }))
-    }
-
-    /// Replaces the list of a cluster's API keys, unless the stored one is newer.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be read or written.
-    pub async fn write_api_keys(
-        &self,
-        lineage: &str,
-        list: &ApiKeyList,
-    ) -> Result<(), BackupStoreError> {
-        let stored = self.list_key_indexes(lineage).await?;
-        if stored.last() >= Some(&list.log_index) {
-            return Ok(());
-        }
-
-        let key = key_list_name(lineage, list.log_index);
-        self.write_lines(&key, &list.fingerprints).await?;
-        for log_index in stored {
-            // An old list that remains is never read.
-            let old = key_list_name(lineage, log_index);
-            let _ = self.blobs.delete_blob(&old).await;
-        }
-        Ok(())
     }
 
     async fn list_key_indexes(&self, lineage: &str) -> Result<BTreeSet<u64>, BackupStoreError> {

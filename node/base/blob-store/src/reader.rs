@@ -23,7 +23,8 @@ pub struct BackupReader {
 }
 
 impl BackupReader {
-    /// Opens the backup at `location`, or the newest one if `location` is a store.
+    /// Opens the backup at `location`, or the newest one if `location` is a store. In a store, a
+    /// backup from before `before_ms` is preferred.
     ///
     /// # Errors
     /// The store cannot be read, or has no backup that is clearly the newest.
@@ -31,6 +32,7 @@ impl BackupReader {
         location: &Path,
         identity: Option<BackupIdentity>,
         scratch: &Path,
+        before_ms: Option<i64>,
     ) -> Result<Self, BackupStoreError> {
         let name = location.file_name().unwrap_or_default().to_string_lossy();
         let is_store =
@@ -39,7 +41,7 @@ impl BackupReader {
 
         let (store, name) = if is_store {
             let store = BackupStore::new(location)?;
-            let name = find_newest(&store).await?;
+            let name = find_newest(&store, before_ms).await?;
             (store, name)
         } else {
             let store = BackupStore::new(parent.unwrap_or(Path::new(".")))?;
@@ -118,7 +120,11 @@ impl BackupReader {
         })
     }
 
-    async fn read_file(&self, key: &str, output: &mut impl Write) -> Result<(), BackupStoreError> {
+    pub(crate) async fn read_file(
+        &self,
+        key: &str,
+        output: &mut impl Write,
+    ) -> Result<(), BackupStoreError> {
         let place = self.store.full_name(key);
         let Some(mut content) = self.store.blobs.open_blob(key).await? else {
             return Err(BackupStoreError::Missing(place));
@@ -142,8 +148,17 @@ impl BackupReader {
 
 /// Returns the name of the newest backup. It never guesses: after a disaster, the newest one may be
 /// that of an empty cluster that was started by mistake.
-async fn find_newest(store: &BackupStore) -> Result<String, BackupStoreError> {
-    let backups = store.list().await?;
+async fn find_newest(
+    store: &BackupStore,
+    before_ms: Option<i64>,
+) -> Result<String, BackupStoreError> {
+    let mut backups = store.list().await?;
+    if let Some(before_ms) = before_ms {
+        // Without an earlier backup, the oldest stays, so that the caller can name its time.
+        let earlier = backups.partition_point(|backup| backup.taken_ms() < before_ms);
+        backups.truncate(earlier.max(1));
+    }
+
     let named = backups
         .iter()
         .filter_map(|backup| Some((&backup.file.key, backup.id.as_ref()?)));

@@ -1,5 +1,6 @@
 //! Tests writing, reading and thinning backups in a directory.
 
+mod journal;
 mod manifests;
 
 use std::fs::File;
@@ -107,7 +108,7 @@ impl StoreFixture {
 
     async fn open(&self, key: Option<&Path>) -> Result<BackupReader, BackupStoreError> {
         let identity = key.map(|key| BackupIdentity::read_file(key).unwrap());
-        BackupReader::open(&self.path, identity, self.dir.path()).await
+        BackupReader::open(&self.path, identity, self.dir.path(), None).await
     }
 
     async fn list_files(&self) -> Vec<String> {
@@ -491,21 +492,4 @@ async fn a_restored_cluster_has_the_newest_backup() {
     restored.id.lineage = "bbbb".into();
     let newest = f.write(&restored).await.name;
     assert!(f.open(None).await.unwrap().full_name().ends_with(&newest));
-}
-
-#[tokio::test]
-async fn an_older_list_of_keys_never_replaces_a_newer_one() {
-    let f = StoreFixture::new().await;
-    let lists = [5, 9, 7].map(|log_index| ApiKeyList {
-        log_index,
-        fingerprints: vec![format!("key{log_index}")],
-    });
-    for list in &lists {
-        f.store.write_api_keys("aaaa", list).await.unwrap();
-    }
-
-    let read = f.store.read_api_keys("aaaa").await.unwrap();
-    assert_eq!(read.as_ref(), Some(&lists[1]));
-    assert_eq!(f.store.read_api_keys("bbbb").await.unwrap(), None);
-    assert_eq!(f.list_files().await.len(), 1);
 }

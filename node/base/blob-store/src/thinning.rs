@@ -136,6 +136,7 @@ impl BackupStore {
 
         let obsolete = select_obsolete(&backups, now_ms, keep_ms);
         self.delete_backups(&obsolete).await?;
+        self.thin_journal(now_ms, keep_ms).await?;
 
         // A sweep may read every manifest, so it runs about once a day.
         let today = now_ms.div_euclid(DAY_MS);

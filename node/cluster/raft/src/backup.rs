@@ -251,7 +251,9 @@ pub struct RestoreEdits<'a> {
     /// Replaces all state records, if set.
     pub state: Option<Vec<StateRecord>>,
     /// History records to add or replace.
-    pub history: Vec<StateRecord>,
+    pub history: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The members that were removed after the backup.
+    pub removed_nodes: &'a [NodeId],
     /// Selects history rows by key, including the added ones.
     pub keep_row: &'a dyn Fn(&[u8]) -> bool,
     /// The folder that holds the backup's archive files.
@@ -284,6 +286,7 @@ pub fn restore_backup(
     let log_id = convert::decode_log_id_opt(last_applied.as_ref());
     // The new cluster usually trusts the same CA, so the certificates of removed nodes are valid.
     let mut removed = convert::decode_removed(backup.header().membership.as_ref());
+    removed.extend(edits.removed_nodes);
     removed.remove(&seed.node_id);
     let stored = pb::StoredMembership {
         removed: removed.into_iter().collect(),
@@ -319,8 +322,12 @@ pub fn restore_backup(
         _ => writer.add_record(family, key, value),
     };
     backup.read_records(|frame| {
-        let mut records = frame.records.iter();
-        records.try_for_each(|record| copy_record(frame.family(), &record.key, &record.value))
+        // A replaced row may hold a removed message, which must not even reach the snapshot.
+        let is_history = frame.family() == pb::Family::History;
+        let records = frame.records.iter();
+        records
+            .filter(|record| !(is_history && edits.history.contains_key(&record.key)))
+            .try_for_each(|record| copy_record(frame.family(), &record.key, &record.value))
     })?;
     for (key, value) in &edits.history {
         copy_record(pb::Family::History, key, value)?;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use meridian_blob_store::BackupPart;
+use meridian_blob_store::{BackupPart, JOURNAL_PART};
 use meridian_engine::replay::ReplayPoint;
 use meridian_environment::settings::NodeSettings;
+use meridian_maintenance::backup::journal::{build_file, list_credentials};
 use meridian_maintenance::backup::schedule::BackupSchedule;
 use meridian_maintenance::backup::source::{BackupSource, PreparedBackup};
 use meridian_proto::livechat::v1::create_backup_response::Part;
@@ -19,6 +20,7 @@ use meridian_runtime::spawn_task;
 use meridian_storage::StorageError;
 use meridian_storage::snapshot::SnapshotFile;
 use parking_lot::Mutex;
+use prost::Message as _;
 use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -109,7 +111,7 @@ impl BackupHandler {
         ticket
     }
 
-    /// Streams an archive file or an attachment.
+    /// Streams an archive file, an attachment or the journal.
     pub(super) async fn stream_part(
         &self,
         request: ReadBackupPartRequest,
@@ -118,6 +120,9 @@ impl BackupHandler {
             let problem = "is not that of a recent backup of this node; start the backup again";
             return Err(invalid("ticket", problem));
         }
+        if request.name == JOURNAL_PART {
+            return self.stream_journal().await;
+        }
         let part = request.name.parse::<BackupPart>();
         let part = part.map_err(|error| invalid("name", &error.to_string()))?;
 
@@ -125,6 +130,15 @@ impl BackupHandler {
         let content = content.ok_or_else(|| not_found("name", "part", &request.name))?;
         let chunks = content.map_ok(|data| ReadBackupPartResponse { data });
         Ok(chunks.map_err(internal_error).boxed())
+    }
+
+    async fn stream_journal(&self) -> Result<PartStream, Status> {
+        let file = build_file(&self.source.driver, 0).await;
+        let bytes = file.map_err(internal_error)?.encode_to_vec();
+
+        let chunks = bytes.chunks(CHUNK_BYTES).map(<[u8]>::to_vec);
+        let messages: Vec<_> = chunks.map(|data| ReadBackupPartResponse { data }).collect();
+        Ok(futures::stream::iter(messages).map(Ok).boxed())
     }
 }
 
@@ -149,13 +163,14 @@ async fn send_backup(
     let head = describe_head(source, &backup).await?;
     send_part(send, Part::Head(head)).await?;
 
-    let keys = source.list_api_keys();
+    let keys = list_credentials(&source.driver.state());
     let plan = BackupPlan {
         backup_id: backup.id.to_string(),
         ticket,
         recipients: source.recipients.iter().map(ToString::to_string).collect(),
         api_key_fingerprints: keys.fingerprints,
         api_keys_index: keys.log_index,
+        journal_index: *source.driver.group()?.watch_applied().borrow(),
         attachments_problem: backup.attachments_problem.unwrap_or_default(),
         expired_data: backup.expired,
     };

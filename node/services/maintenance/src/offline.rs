@@ -7,12 +7,15 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::backup::journal::Journal;
+use crate::backup::replay::format_time;
 use crate::backup::{
-    self, PoisonArgs, RestoreAudit, RestoreInputs, RestoredKeys, SalvageError, VerifiedBackup,
+    self, PoisonArgs, ReplayInputs, RestoreAudit, RestoreInputs, SalvageError, VerifiedBackup,
     last_applied_index,
 };
 use clap::{Args, Parser};
 use futures::future::LocalBoxFuture;
+use jiff::Timestamp;
 use meridian_blob_store::{BackupStore, BackupStoreError};
 use meridian_core::ids::Actor;
 use meridian_core::limits;
@@ -115,6 +118,10 @@ pub struct RestoreSourceArgs {
     /// the new one. Without this, the restore is a trial that stops nothing
     #[arg(long)]
     pub replace_cluster: bool,
+    /// Undo a mistake: leave out the changes of people, accounts and the configuration from this
+    /// time on, such as 2026-11-25T14:30Z. From a store, take the last backup before it
+    #[arg(long, value_name = "TIME")]
+    pub replay_until: Option<Timestamp>,
 }
 
 /// The first node of a new cluster.
@@ -167,6 +174,17 @@ pub enum OfflineError {
         given: String,
         /// The first files, with their chats.
         files: String,
+    },
+    /// The backup already has the changes that should be left out.
+    #[error(
+        "--replay-until: {given} is from {at}, so it has the changes up to then; take an earlier \
+         backup from `meridian backup list`, or write one with `meridian backup create --at`"
+    )]
+    BackupTooLate {
+        /// The backup's location.
+        given: String,
+        /// The time of its state.
+        at: String,
     },
     /// A flag is wrong.
     #[error("--{flag}: {problem}")]
@@ -257,7 +275,8 @@ impl OfflineCommand {
                 run_blocking(move || verify_directory(&env, &file, &poison, &scratch)).await
             }
             Self::Verify { file, identity, .. } => {
-                let download = DownloadedBackup::fetch(&file, identity.as_deref(), scratch).await?;
+                let download =
+                    DownloadedBackup::fetch(&file, identity.as_deref(), None, scratch).await?;
                 let files = download.verify_attachments().await?;
                 let content = describe_backup(download.backup.header());
                 Ok(format!("{} is intact: {content}{files}", download.name))
@@ -334,26 +353,30 @@ fn recover_cluster(
     let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), poison)?;
     let backup = VerifiedBackup::open(salvaged.file.path())?;
     first.check_former_member(backup.header())?;
-    let keys = backup.sort_api_keys(None)?;
 
     let node = first.first_node(backup.header(), env.new_id());
     let audit = RestoreAudit {
         loss_accepted: true,
         ..first.restore_audit(from, true, env.clock.now())
     };
+    let archive_folder = &archive::directory_in(from);
+    let replayed = backup.replay_journal(&ReplayInputs {
+        journal: &Journal::default(),
+        archive_folder,
+        actor: &audit.actor,
+        until: None,
+    })?;
     let inputs = RestoreInputs {
-        archive_folder: &archive::directory_in(from),
+        archive_folder,
         erased: &BTreeSet::new(),
-        deleted_keys: &[],
-        revoked_certificates: &[],
+        replayed: &replayed,
     };
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
     let steps = first.describe_next_steps(backup.header(), &node);
-    let keys = describe_keys(&keys);
     Ok(format!(
-        "{steps}{}{keys}\n{REPLACEMENT_NOTICE}",
-        salvaged.warnings
+        "{steps}{}{}\n{REPLACEMENT_NOTICE}",
+        salvaged.warnings, replayed.summary
     ))
 }
 
@@ -364,11 +387,26 @@ async fn restore_cluster(
     scratch: PathBuf,
 ) -> Result<String, OfflineError> {
     let identity = source.identity.as_deref();
-    let download = DownloadedBackup::fetch(&source.from, identity, scratch).await?;
+    let until = source.replay_until;
+    let until = until.map(|until| UtcTime::from_millis(until.as_millisecond()));
+    let mut download = DownloadedBackup::fetch(&source.from, identity, until, scratch).await?;
     if source.replace_cluster {
         first.check_former_member(download.backup.header())?;
     }
-    let keys = download.sort_api_keys().await?;
+    let metadata = download.backup.header().backup.clone().unwrap_or_default();
+    if until.is_some_and(|until| until.as_millis() <= metadata.at_ms) {
+        return Err(OfflineError::BackupTooLate {
+            given: download.name,
+            at: format_time(metadata.at_ms),
+        });
+    }
+
+    let actor = Actor::new("operator", &first.actor);
+    let (download, replayed) = run_blocking(move || {
+        let replayed = download.replay_journal(&actor, until)?;
+        Ok((download, replayed))
+    })
+    .await?;
 
     // The files come first, so that a complete data directory means a complete restore.
     let files = match (&source.attachments, download.files.len()) {
@@ -387,13 +425,12 @@ async fn restore_cluster(
         let inputs = RestoreInputs {
             archive_folder: &download.folder,
             erased: &download.erased,
-            deleted_keys: &keys.deleted,
-            revoked_certificates: &keys.revoked_certificates,
+            replayed: &replayed,
         };
         backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
         let steps = first.describe_next_steps(backup.header(), &node);
-        let keys = describe_keys(&keys);
+        let replay = &replayed.summary;
         let tokens = backup::RESTORE_NOTICE;
         let effect = if replaces_source {
             REPLACEMENT_NOTICE
@@ -401,39 +438,11 @@ async fn restore_cluster(
             TRIAL_NOTICE
         };
         Ok(format!(
-            "Restored {}.\n{steps}{files}{keys}\n{tokens}\n{effect}",
+            "Restored {}.\n{steps}{files}{replay}\n{tokens}\n{effect}",
             download.name
         ))
     })
     .await
-}
-
-/// Returns the summary's lines about API keys and revoked certificates.
-fn describe_keys(keys: &RestoredKeys) -> String {
-    let mut lines = String::new();
-    if !keys.deleted.is_empty() {
-        let names = keys.deleted.join(", ");
-        lines += &format!("\nAPI keys that were deleted after the backup stay deleted: {names}.");
-    }
-    for revoked in &keys.revoked_certificates {
-        lines += &format!("\nThe certificates of '{}' stay revoked.", revoked.name);
-    }
-    if !keys.kept.is_empty() {
-        lines += &format!(
-            "\nThese API keys work in the new cluster: {}. Deletions after log index {} are \
-             unknown; repeat them with `meridian keys delete`.",
-            keys.kept.join(", "),
-            keys.known_through
-        );
-    }
-
-    // The cluster keeps no list of valid certificates, so the summary cannot name them.
-    lines += &format!(
-        "\nWARNING: certificates that were revoked after log index {} work again. Repeat each such \
-         `meridian certs revoke` as soon as the node runs.",
-        keys.known_through
-    );
-    lines
 }
 
 fn describe_backup(header: &log::SnapshotHeader) -> String {

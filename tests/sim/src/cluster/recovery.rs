@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use meridian_core::ids::Actor;
 use meridian_maintenance::backup::{
-    PoisonArgs, RestoreAudit, RestoreInputs, VerifiedBackup, salvage,
+    PoisonArgs, ReplayInputs, RestoreAudit, RestoreInputs, VerifiedBackup, salvage,
 };
 use meridian_raft::RaftNode;
 use meridian_raft::backup::SeedNode;
@@ -42,11 +42,17 @@ impl SimNode {
             replaces_source: true,
             at: self.clock.now(),
         };
+        let archive_folder = &archive::directory_in(&self.dir);
+        let replayed = backup.replay_journal(&ReplayInputs {
+            journal: &Default::default(),
+            archive_folder,
+            actor: &audit.actor,
+            until: None,
+        })?;
         let inputs = RestoreInputs {
-            archive_folder: &archive::directory_in(&self.dir),
+            archive_folder,
             erased: &BTreeSet::new(),
-            deleted_keys: &[],
-            revoked_certificates: &[],
+            replayed: &replayed,
         };
         backup.restore(&self.disk, &dir, &seed, &audit, &inputs)?;
 

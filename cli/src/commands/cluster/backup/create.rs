@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::pin::pin;
 
 use clap::Args;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_blob_store::{
-    ApiKeyList, BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError,
-    BlobStream, ListSorter, SortedList, WrittenBackup, stream_file,
+    BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError, BlobStream,
+    JOURNAL_PART, JournalKind, ListSorter, NewJournalFile, SortedList, WrittenBackup, stream_file,
 };
 use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_proto::livechat::v1 as api;
@@ -127,7 +127,7 @@ impl From<BackupStoreError> for AttemptError {
     }
 }
 
-/// Creates a backup, then updates the lists beside it and deletes old backups.
+/// Creates a backup, then updates the journal beside it and deletes old backups.
 pub(super) async fn create_backup(
     context: &Context,
     args: &CreateBackupArgs,
@@ -136,22 +136,23 @@ pub(super) async fn create_backup(
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
 
+    let stored = store_from_any_node(context, args, &store).await?;
+    let updated = update_journal(context, &store, &stored).await;
     let StoredBackup {
         node,
         head,
         plan,
         job,
         written,
-    } = store_from_any_node(context, args, &store).await?;
+    } = stored;
 
     let file = store.full_name(&written.name);
-    let expired_data = plan.expired_data.clone();
+    let expired_data = plan.expired_data;
     if !expired_data.is_empty() {
         let warning = format!("warning: the backup is INCOMPLETE; it lacks {expired_data}");
         context.output.print_note(&warning);
     }
-    let updated = update_lists(context, &store, &job, &head, plan).await;
-    let step = "the lists of erased chats and API keys are outdated";
+    let step = "the journal beside it is outdated";
     updated.map_err(|error| follow_up_error(&file, step, &error))?;
     if !args.keep_expired {
         let thinned = store
@@ -388,7 +389,7 @@ async fn write_backup(
         .progress_bar(job.parts.len() as u64, template);
     let mut writing = pin!(store.write_backup(job, stream_file(state), async |part| {
         bar.inc(1);
-        node.open_part(ticket, part).await
+        node.open_part(ticket, part.to_string()).await
     }));
 
     let written = tokio::select! {
@@ -406,10 +407,10 @@ async fn write_backup(
 }
 
 impl SourceNode {
-    async fn open_part(&self, ticket: &str, part: &BackupPart) -> io::Result<Option<BlobStream>> {
+    async fn open_part(&self, ticket: &str, name: String) -> io::Result<Option<BlobStream>> {
         let mut request = Request::new(api::ReadBackupPartRequest {
             ticket: ticket.to_owned(),
-            name: part.to_string(),
+            name,
         });
         *request.metadata_mut() = self.metadata.clone();
 
@@ -426,22 +427,35 @@ impl SourceNode {
     }
 }
 
-async fn update_lists(
+/// Tells the store what was taken away, so that a restore of an older backup does not give it back.
+async fn update_journal(
     context: &Context,
     store: &BackupStore,
-    job: &BackupJob,
-    head: &api::BackupHead,
-    plan: api::BackupPlan,
+    stored: &StoredBackup,
 ) -> Result<(), CliError> {
-    if head.has_erased_chats {
+    let StoredBackup {
+        node, plan, job, ..
+    } = stored;
+    if stored.head.has_erased_chats {
         update_erased_list(context, store, &[]).await?;
     }
+    if plan.journal_index == 0 {
+        return Ok(());
+    }
 
-    let keys = ApiKeyList {
-        log_index: plan.api_keys_index,
-        fingerprints: plan.api_key_fingerprints,
+    let failed = |error: io::Error| CliError::Failed(error.to_string());
+    let opened = node.open_part(&plan.ticket, JOURNAL_PART.to_owned()).await;
+    let chunks = opened
+        .map_err(failed)?
+        .ok_or_else(|| malformed_error("journal"))?;
+    let new = NewJournalFile {
+        lineage: &job.id.lineage,
+        log_index: plan.journal_index,
+        kind: JournalKind::Whole,
+        content: chunks.try_concat().await.map_err(failed)?,
+        recipients: &job.recipients,
     };
-    Ok(store.write_api_keys(&job.id.lineage, &keys).await?)
+    Ok(store.write_journal(new).await?)
 }
 
 fn format_backup(written: &BackupOutput) -> String {

@@ -183,6 +183,11 @@ impl StateReader {
         self.0.removed.lock().contains(&id)
     }
 
+    /// Lists the members whose removal this node has applied.
+    pub fn list_removed(&self) -> Vec<NodeId> {
+        self.0.removed.lock().iter().copied().collect()
+    }
+
     /// Returns a unique temporary file for an incoming snapshot.
     pub fn incoming_snapshot(&self) -> TempFile {
         self.0.dir.temp_file()

@@ -135,7 +135,8 @@ async fn a_restore_keeps_the_removals_except_that_of_its_first_node() {
     };
     let edits = RestoreEdits {
         state: None,
-        history: Vec::new(),
+        history: Default::default(),
+        removed_nodes: &[],
         keep_row: &|_| true,
         archive_folder: dir.path(),
         keep_bundle: &|_| true,

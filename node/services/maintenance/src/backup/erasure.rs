@@ -31,9 +31,10 @@ pub(super) fn apply_offline(state: &mut State, actor: &Actor, command: Command) 
     state.apply(&stamped)
 }
 
-/// Applies the erasure command to the backup's state, for those of `erased` that need it.
+/// Applies the erasure command to the backup's `state`, for those of `erased` that need it.
 pub(super) fn erase_from_state(
     backup: &SnapshotFile,
+    state: &[StateRecord],
     archive_folder: &Path,
     erased: &BTreeSet<ChatId>,
     tombstones: &BTreeSet<ChatId>,
@@ -55,13 +56,11 @@ pub(super) fn erase_from_state(
             Ok(())
         })?;
     }
-    let mut entities = Vec::new();
     backup.read_records(|frame| {
         for log::KeyValue { key, value } in &frame.records {
-            if frame.family() == log::Family::State {
-                entities.push(entity::decode(value));
-            } else if chat_of_key(key)
-                .is_some_and(|id| erased.contains(&id) && *key == history::chat_key(&id))
+            if frame.family() != log::Family::State
+                && chat_of_key(key)
+                    .is_some_and(|id| erased.contains(&id) && *key == history::chat_key(&id))
             {
                 bundles.extend(history::decode_chat(value).iter().map(bundle_key));
             }
@@ -73,7 +72,10 @@ pub(super) fn erase_from_state(
         .map(|key| (parse_chat_id(&key.id), key.owner))
         .collect();
 
-    let entities: Result<Vec<_>, _> = entities.into_iter().collect();
+    let entities: Result<Vec<_>, _> = state
+        .iter()
+        .map(|(_, value)| entity::decode(value))
+        .collect();
     let entities = entities.map_err(|error| invalid(error.to_string()))?;
     let sticky = entities.iter().filter_map(|entity| match entity {
         Entity::Visitor(visitor, _) => Some((digest_visitor(visitor), visitor.clone())),

@@ -1,15 +1,15 @@
 //! Creates backups, restores clusters from them, and salvages data after the permanent loss of a
 //! majority.
 
-mod api_keys;
 mod attachments;
-mod certificates;
 mod compatibility;
 mod erasure;
 mod expired;
+pub mod journal;
 mod pause;
 mod poison;
 pub(crate) mod rehearsal;
+pub(crate) mod replay;
 pub mod schedule;
 mod secrets;
 pub mod source;
@@ -36,12 +36,11 @@ use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use meridian_time::UtcTime;
 use parking_lot::Mutex;
 
-pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
-pub use self::certificates::ListedRevocation;
 pub use self::compatibility::{check_data, reject_newer_data};
 pub use self::poison::PoisonArgs;
 pub use self::rehearsal::SalvageError;
+pub use self::replay::{ReplayInputs, ReplayedBackup};
 pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
 
@@ -211,10 +210,8 @@ pub struct RestoreInputs<'a> {
     pub archive_folder: &'a Path,
     /// The chats on the list of erased chats.
     pub erased: &'a BTreeSet<ChatId>,
-    /// The names of the API keys that were deleted after the backup.
-    pub deleted_keys: &'a [String],
-    /// The revocations of certificates, including those after the backup.
-    pub revoked_certificates: &'a [ListedRevocation],
+    /// The backup's content after the replay of the journal.
+    pub replayed: &'a ReplayedBackup,
 }
 
 impl VerifiedBackup {
@@ -246,7 +243,7 @@ impl VerifiedBackup {
     }
 
     /// Creates the data directory of a new cluster's first node, and records the restore in its
-    /// history. Leaves out erased chats and deleted API keys. Pauses deliveries.
+    /// history. Leaves out erased chats. Pauses deliveries.
     ///
     /// # Errors
     /// [`RestoreError`]. No node starts on a partly restored directory.
@@ -274,24 +271,23 @@ impl VerifiedBackup {
         let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
         let archive_folder = inputs.archive_folder;
         let erased = inputs.erased | &self.tombstones;
-        let mut changes = erasure::erase_from_state(
+        let replayed = inputs.replayed;
+        let changes = erasure::erase_from_state(
             &self.file,
+            &replayed.state,
             archive_folder,
             &erased,
             &self.tombstones,
             &audit.actor,
         )?;
-        changes.history.push(record);
-        let mut state = pause::pause_work(&self.file, changes.state, audit.at)?;
-        let audit_records = api_keys::delete_keys(&mut state, inputs.deleted_keys, &audit.actor);
-        changes.history.extend(audit_records);
-        let revoked = inputs.revoked_certificates;
-        let audit_records = certificates::repeat_revocations(&mut state, revoked, &audit.actor);
-        changes.history.extend(audit_records);
+        let mut history = replayed.history.clone();
+        history.extend(changes.history.into_iter().chain([record]));
+        let state = changes.state.unwrap_or_else(|| replayed.state.clone());
 
         let edits = RestoreEdits {
-            state: Some(secrets::ensure_secret(state)),
-            history: changes.history,
+            state: Some(secrets::ensure_secret(pause::pause_work(state, audit.at))),
+            history,
+            removed_nodes: &replayed.removed_nodes,
             archive_folder,
             keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
             keep_bundle: &|key| !erased.contains(&archive::parse_chat_id(&key.id)),

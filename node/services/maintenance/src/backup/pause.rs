@@ -10,22 +10,13 @@ use meridian_raft::backup::{RestoreError, StateRecord};
 use meridian_storage::snapshot::SnapshotFile;
 use meridian_time::UtcTime;
 
-/// Returns the `edited` state, or else the backup's, with deliveries paused and with the waits of
-/// retentions counted from `now`. A cluster without destinations and deliveries is not paused.
+/// Returns the state with deliveries paused, and with the waits of retentions counted from `now`.
+/// A cluster without destinations and deliveries is not paused.
 #[deny(
     clippy::wildcard_enum_match_arm,
     clippy::match_wildcard_for_single_variants
 )]
-pub(super) fn pause_work(
-    backup: &SnapshotFile,
-    edited: Option<Vec<StateRecord>>,
-    now: UtcTime,
-) -> Result<Vec<StateRecord>, RestoreError> {
-    let mut records = match edited {
-        Some(records) => records,
-        None => read_state(backup)?,
-    };
-
+pub(super) fn pause_work(mut records: Vec<StateRecord>, now: UtcTime) -> Vec<StateRecord> {
     let mut delivers = false;
     let mut meta_record = None;
     for (_, value) in &mut records {
@@ -72,7 +63,7 @@ pub(super) fn pause_work(
         meta.archive.restart_waits(now.max(meta.now));
         *value = entity::encode(&Entity::Meta(meta));
     }
-    Ok(records)
+    records
 }
 
 pub(super) fn read_state(backup: &SnapshotFile) -> Result<Vec<StateRecord>, RestoreError> {

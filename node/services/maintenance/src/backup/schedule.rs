@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_blob_store::{
-    BackupId, BackupJob, BackupKind, BackupStore, BackupStoreError, stream_file,
+    BackupId, BackupJob, BackupKind, BackupStore, BackupStoreError, JournalKind, stream_file,
 };
 use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_environment::settings::NodeSettings;
@@ -48,14 +48,16 @@ struct ScheduleProgress {
     /// The failure of the last attempt. A newer backup of any node ends it.
     backup_failure: Option<String>,
     store_failure: Option<String>,
-    lists_failure: Option<String>,
+    journal_failure: Option<String>,
 }
 
-/// The content of the lists beside the backups, as far as needed to notice a change.
-#[derive(PartialEq)]
-struct ListsVersion {
+/// The part of this node's journal that the store has, as far as needed to notice a change.
+#[derive(Clone, Default, PartialEq)]
+struct JournalVersion {
+    /// The log index of the newest entry.
+    last_entry: u64,
+    removed_nodes: Vec<u64>,
     erased_chats: u64,
-    api_keys: Vec<String>,
 }
 
 /// The last backup that this node tried to write.
@@ -111,7 +113,7 @@ impl BackupSchedule {
         let failures = [
             &progress.store_failure,
             &progress.backup_failure,
-            &progress.lists_failure,
+            &progress.journal_failure,
         ];
 
         ScheduleStatus {
@@ -122,7 +124,7 @@ impl BackupSchedule {
         }
     }
 
-    /// Writes backups, and keeps the lists beside them current. Runs until aborted.
+    /// Writes backups, and keeps the journal beside them current. Runs until aborted.
     pub async fn run_backups(self: Arc<Self>) {
         let stop = CancellationToken::new();
         let _stop_on_abort = stop.clone().drop_guard();
@@ -131,8 +133,8 @@ impl BackupSchedule {
         let runtime = Handle::current();
         let work = tokio::task::spawn_blocking(move || {
             runtime.block_on(async {
-                let lists = stop.run_until_cancelled(self.follow_lists());
-                tokio::join!(lists, self.follow_schedule(&stop));
+                let journal = stop.run_until_cancelled(self.follow_journal());
+                tokio::join!(journal, self.follow_schedule(&stop));
             });
         });
         work.await.expect("the backup schedule has panicked");
@@ -146,39 +148,47 @@ impl BackupSchedule {
         }
     }
 
-    /// Tells the store of erased chats and deleted API keys at once, so that no restore revives
-    /// them.
-    async fn follow_lists(&self) {
+    /// Tells the store at once of all that is taken away, so that no restore gives it back.
+    async fn follow_journal(&self) {
         self.wait_ready().await;
 
-        let mut stored = None;
+        let mut stored = JournalVersion::default();
         let mut failures = 0;
         loop {
-            let current = Some(ListsVersion {
-                erased_chats: self.source.count_erased_chats(),
-                api_keys: self.source.list_api_keys().fingerprints,
-            });
-            if current != stored {
-                let failure = self.write_lists().await.err();
-                if failure.is_none() {
-                    stored = current;
-                    failures = 0;
-                } else {
-                    failures += 1;
-                }
-                self.progress.lock().lists_failure = failure.map(log_failure);
-            }
+            let updated = self.update_journal(&mut stored).await;
+            failures = if updated.is_ok() { 0 } else { failures + 1 };
+            self.progress.lock().journal_failure = updated.err().map(log_failure);
+
             sleep(Backoff::new(TICK, CHECK_INTERVAL).delay(failures)).await;
         }
     }
 
-    async fn write_lists(&self) -> anyhow::Result<()> {
+    async fn update_journal(&self, stored: &mut JournalVersion) -> anyhow::Result<()> {
+        let driver = &self.source.driver;
+        let applied = *driver.group()?.watch_applied().borrow();
+        let new = driver.history().read_journal(stored.last_entry).await?;
+        // A file covers only the entries that Raft reports as applied.
+        let covered = new.iter().rfind(|entry| entry.index <= applied);
+        let current = JournalVersion {
+            last_entry: covered.map_or(stored.last_entry, |entry| entry.index),
+            removed_nodes: driver.group()?.state_reader().list_removed(),
+            erased_chats: self.source.count_erased_chats(),
+        };
+        if current == *stored {
+            return Ok(());
+        }
+
         self.store.prepare().await?;
+        let kind = JournalKind::Recent;
+        self.source.write_journal(&self.store, kind).await?;
+        if current.erased_chats != stored.erased_chats {
+            self.write_erased_chats().await?;
+        }
+        *stored = current;
+        Ok(())
+    }
 
-        let keys = self.source.list_api_keys();
-        let lineage = self.source.read_lineage().await?;
-        self.store.write_api_keys(&lineage, &keys).await?;
-
+    async fn write_erased_chats(&self) -> anyhow::Result<()> {
         let erased = self.source.list_erased_chats().await?;
         if !erased.is_empty() {
             self.store.add_erased_chats(&erased).await?;
@@ -374,8 +384,10 @@ impl BackupSchedule {
         attachments_problem: Option<String>,
     ) -> anyhow::Result<BackupId> {
         self.note_newest_backup(&id.lineage).await?;
-        // The store may have been emptied or replaced since the lists last changed.
-        self.write_lists().await?;
+        // The store may have been emptied or replaced since the journal last changed.
+        let kind = JournalKind::Whole;
+        self.source.write_journal(&self.store, kind).await?;
+        self.write_erased_chats().await?;
         let thinned = self
             .store
             .thin_backups(&id, Millis::from_days(BACKUP_DAYS).as_millis())

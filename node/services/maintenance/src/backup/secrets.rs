@@ -18,13 +18,9 @@ use meridian_raft::backup::{StateFilter, StateRecord};
 pub const RESTORE_NOTICE: &str = "\
 A backup holds no signing secret, so this cluster has a new one.
   Still valid: wallboards with a key, and visitors' cookies, links and chat tokens.
-  Ended: sessions at the desk (the staff signs in again), sign-in links and email codes.
+  Ended: sessions at the desk (the staff signs in again), sign-in links, email codes and join tokens.
     A reply to an email already sent starts a new chat. The email's link still opens the old one.
-    Blocks of visitors now cover only their contacts, not their network addresses.
-  If you ran `meridian keys revoke-tokens` or `revoke-sessions` after the backup, run it again.
-WARNING: people who lost their access after the backup have it back, and can sign in again.
-  Repeat each `meridian accounts delete`, and each change of a role, a sign-in address, an agent
-  or a queue's supervisors. Later blocks and sign-outs of visitors are undone too.";
+    Blocks of visitors now cover only their contacts, not their network addresses.";
 
 /// The filter of every backup.
 pub(super) const REMOVE_SECRETS: StateFilter = StateFilter {
@@ -85,14 +81,18 @@ fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
 }
 
 /// Adds a new signing secret to a state without one, so that the first call can be served.
-/// Drops the records of the sessions that the former secret signed.
+/// Drops the sessions and links that the former secret signed, and the join tokens, which may have
+/// been revoked since.
 pub(super) fn ensure_secret(mut state: Vec<StateRecord>) -> Vec<StateRecord> {
     let key = entity::encode_key(&EntityKey::TokenSecret);
     if state.iter().all(|(other, _)| *other != key) {
         for (_, value) in &mut state {
             if let Ok(Entity::Account(name, mut account)) = entity::decode(value) {
-                account.sessions.clear();
+                account.end_credentials();
                 *value = entity::encode(&Entity::Account(name, account));
+            } else if let Ok(Entity::Meta(mut meta)) = entity::decode(value) {
+                meta.join_tokens = Default::default();
+                *value = entity::encode(&Entity::Meta(meta));
             }
         }
 

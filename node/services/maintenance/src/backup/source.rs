@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use meridian_blob_store::{
-    ApiKeyList, BackupId, BackupPart, BackupRecipient, BackupStoreError, BlobStream, ListSorter,
-    SortedList, digest_name, key_of_line, stream_file,
+    BackupId, BackupPart, BackupRecipient, BackupStore, BackupStoreError, BlobStream, JournalKind,
+    ListSorter, NewJournalFile, SortedList, digest_name, key_of_line, stream_file,
 };
 use meridian_core::ids::ChatId;
 use meridian_engine::context::NodeContext;
@@ -19,12 +19,12 @@ use meridian_raft::ReplayError;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::snapshot::SnapshotFile;
 use meridian_time::UtcTime;
+use prost::Message as _;
 use tokio::fs::File;
 use tokio::runtime::Handle;
 
-use super::api_keys::fingerprint_key;
 use super::attachments::AttachmentIndex;
-use super::certificates::format_revocation;
+use super::journal::build_file;
 use super::{VerifiedBackup, create_backup, last_applied_index};
 
 const ERASED_PAGE_CHATS: usize = 10_000;
@@ -278,19 +278,35 @@ impl BackupSource {
         }
     }
 
-    /// Lists the API keys and the revoked certificates of the current state.
-    pub fn list_api_keys(&self) -> ApiKeyList {
-        let state = self.driver.state();
-        let keys = state.keyring().api_keys().values();
-        let revoked = state.keyring().revoked_certificates().values();
+    /// Adds a file to the journal in `store`.
+    ///
+    /// # Errors
+    /// The history is unreadable, or the store fails.
+    pub async fn write_journal(
+        &self,
+        store: &BackupStore,
+        kind: JournalKind,
+    ) -> anyhow::Result<()> {
+        let lineage = self.read_lineage().await?;
+        let after = match kind {
+            JournalKind::Whole => 0,
+            JournalKind::Recent => store.find_journal_end(&lineage).await?,
+        };
 
-        ApiKeyList {
-            log_index: state.meta().index,
-            fingerprints: keys
-                .map(fingerprint_key)
-                .chain(revoked.map(format_revocation))
-                .collect(),
+        let file = build_file(&self.driver, after).await?;
+        // Another node may have been faster.
+        if file.index <= after {
+            return Ok(());
         }
+
+        let new = NewJournalFile {
+            lineage: &lineage,
+            log_index: file.index,
+            kind,
+            content: file.encode_to_vec(),
+            recipients: &self.recipients,
+        };
+        Ok(store.write_journal(new).await?)
     }
 
     /// Returns the number of chats that were ever erased.

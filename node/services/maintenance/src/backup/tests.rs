@@ -175,13 +175,9 @@ fn a_restore_starts_the_wait_of_a_shorter_retention_again() {
     };
     meta.archive.shortenings.insert(None, shortening);
     let record = (b"m".to_vec(), entity::encode(&Entity::Meta(meta)));
-    let dir = tempfile::tempdir().expect("a directory");
-    let path = dir.path().join("backup");
-    write_backup_of(&path, log::Family::State, &record);
 
-    let backup = SnapshotFile::open(&path).expect("a backup");
     let day_20 = UtcTime::from_period(20, meridian_time::Millis::DAY);
-    let records = pause::pause_work(&backup, None, day_20).expect("a state");
+    let records = pause::pause_work(vec![record], day_20);
     let Ok(Entity::Meta(meta)) = entity::decode(&records[0].1) else {
         panic!("the record is lost");
     };

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::backup::{RestoredKeys, SentFile, VerifiedBackup};
+use crate::backup::journal::Journal;
+use crate::backup::{ReplayInputs, ReplayedBackup, SentFile, VerifiedBackup, last_applied_index};
 use data_encoding::HEXLOWER;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use meridian_blob_store::{
     BackupIdentity, BackupPart, BackupReader, BackupStoreError, BlobStore, SortedList,
 };
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_integrations::attachment_store::{file_key, list_stored_parts};
 use meridian_raft::backup::RestoreError;
+use meridian_storage::StorageError;
 use meridian_storage::archive;
+use meridian_time::UtcTime;
 use sha2::{Digest as _, Sha256};
 
 use super::{OfflineError, run_blocking};
@@ -29,6 +32,7 @@ pub(super) struct DownloadedBackup {
     pub name: String,
     pub folder: PathBuf,
     pub backup: VerifiedBackup,
+    journal: Journal,
     /// The store's list of erased chats.
     pub erased: BTreeSet<ChatId>,
     /// The attachments of the chats that are not erased; see [`SentFile::from_line`].
@@ -44,14 +48,17 @@ struct MissingFiles {
 }
 
 impl DownloadedBackup {
-    /// Downloads, decrypts and verifies all but the attachments.
+    /// Downloads, decrypts and verifies all but the attachments. From a store, it prefers a backup
+    /// from before `before`.
     pub(super) async fn fetch(
         location: &Path,
         identity: Option<&Path>,
+        before: Option<UtcTime>,
         folder: PathBuf,
     ) -> Result<Self, OfflineError> {
         let identity = identity.map(BackupIdentity::read_file).transpose()?;
-        let reader = BackupReader::open(location, identity, &folder).await?;
+        let before_ms = before.map(UtcTime::as_millis);
+        let reader = BackupReader::open(location, identity, &folder, before_ms).await?;
         let name = reader.full_name();
 
         let state = folder.join("copy");
@@ -73,6 +80,7 @@ impl DownloadedBackup {
             .await?;
         let erased = reader.store().read_erased_chats().await?;
         let erased = erased.into_iter().map(ChatId::from).collect();
+        let journal = read_journal(&reader, last_applied_index(backup.header())).await?;
 
         run_blocking(move || {
             let files = backup.list_sent_files(&folder, &erased);
@@ -82,19 +90,29 @@ impl DownloadedBackup {
                 name,
                 folder,
                 backup,
+                journal,
                 erased,
             })
         })
         .await
     }
 
-    /// Sorts the backup's API keys by the store's list.
-    pub(super) async fn sort_api_keys(&self) -> Result<RestoredKeys, OfflineError> {
-        let list = match self.reader.id() {
-            Some(id) => self.reader.store().read_api_keys(&id.lineage).await?,
-            None => None,
-        };
-        Ok(self.backup.sort_api_keys(list.as_ref())?)
+    /// Replays the store's journal, and forgets the files of the messages that it removes. Blocks.
+    pub(super) fn replay_journal(
+        &mut self,
+        actor: &Actor,
+        until: Option<UtcTime>,
+    ) -> Result<ReplayedBackup, OfflineError> {
+        let replayed = self.backup.replay_journal(&ReplayInputs {
+            journal: &self.journal,
+            archive_folder: &self.folder,
+            actor,
+            until,
+        })?;
+
+        let is_kept = |line: &str| replayed.keeps_file(&SentFile::from_line(line));
+        self.files = self.files.filter(is_kept)?;
+        Ok(replayed)
     }
 
     /// Checks every attachment. Returns the summary's line about them.
@@ -163,6 +181,22 @@ impl DownloadedBackup {
             Err(error) => Err(error),
         }
     }
+}
+
+async fn read_journal(reader: &BackupReader, backup_index: u64) -> Result<Journal, OfflineError> {
+    let files = reader.read_journal().await?;
+    let key_list = match reader.id() {
+        Some(id) => reader.store().read_api_keys(&id.lineage).await?,
+        None => None,
+    };
+
+    Journal::join(&files, key_list, backup_index).map_err(|error| {
+        let newer = StorageError::NewerData {
+            place: reader.store().full_name("journal"),
+            what: error.to_string(),
+        };
+        RestoreError::from(newer).into()
+    })
 }
 
 /// Runs `is_present` on `files` concurrently. Returns those for which it is false.
