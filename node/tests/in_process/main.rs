@@ -5,6 +5,7 @@ mod support;
 
 mod access;
 mod health;
+mod journal;
 mod runtimes;
 
 use support::{browser, curl};

@@ -30,12 +30,12 @@ content
 --b--";
 
 impl FilesFixture {
-    async fn deliver_email(&self, from: &str, to: &str, rest: &str) -> String {
+    pub(super) async fn deliver_email(&self, from: &str, to: &str, rest: &str) -> String {
         text_of(&expect_json(self.post_email(0, from, to, rest).await)["chatId"])
     }
 
     /// Returns the `Debug` form of an export.
-    async fn export_person(&self, email: &str, chat: &str) -> String {
+    pub(super) async fn export_person(&self, email: &str, chat: &str) -> String {
         let request = ExportVisitorRequest {
             email: email.into(),
             chat_id: chat.into(),

@@ -27,7 +27,7 @@ struct DisasterFixture {
 }
 
 /// Waits for a scheduled backup of all that `node` has applied, and returns its full name.
-async fn wait_for_backup(store: &BackupStore, node: &Process) -> String {
+pub(super) async fn wait_for_backup(store: &BackupStore, node: &Process) -> String {
     let applied = node.wait_status().await.applied_index;
     let find = async || {
         let backups = store.list().await.unwrap_or_default();
@@ -217,9 +217,7 @@ impl DisasterFixture {
         let identity = format!("--identity={}", self.identity);
         let restored = self.restore(&self.early_backup, 8, &[&identity, "--skip-attachments"]);
         assert_prints(&restored, true, "Attachments: 1 skipped");
-        assert_prints(&restored, true, "stay deleted: leaked.");
-        assert_prints(&restored, true, "WARNING: certificates that were revoked");
-        assert_prints(&restored, true, "WARNING: people who lost their access");
+        assert_prints(&restored, true, "API key 'leaked' is deleted");
 
         self.start_restored(8, &[]).await;
         let keys = self.f.call("AccessService/ListApiKeys", json!({})).await;

@@ -7,6 +7,7 @@ mod delivery;
 mod disaster;
 mod email;
 mod held;
+mod journal;
 mod letters;
 mod recipients;
 mod replies;
