@@ -16,6 +16,7 @@ mod books;
 mod bot_calls;
 mod clients;
 mod dashboards;
+mod data_directory;
 mod files;
 mod hooks;
 mod hostile;

@@ -123,6 +123,11 @@ pub trait Engine: Send + Sync {
         Vec::new()
     }
 
+    /// Returns a file that stays in place while the engine is open. `None` for an in-memory engine.
+    fn find_permanent_file(&self) -> Option<PathBuf> {
+        None
+    }
+
     /// Flushes the memtables, which otherwise happens when they are full.
     fn flush_memtables(&self) -> Result<(), EngineError>;
 

@@ -21,6 +21,7 @@
 //! - Retrying a failed fsync. The kernel may have dropped the pages, so a later success proves
 //!   nothing. Every later callback gets the first error.
 
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -30,6 +31,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::directory_watch::DirectoryWatch;
 use crate::engine::{Engine, SyncLatency};
 use crate::error::{EngineError, StorageError};
 use crate::sync_monitor::SyncMonitor;
@@ -67,7 +69,7 @@ impl Flusher {
         sync_latency: Option<SyncLatency>,
         monitor: SyncMonitor,
     ) -> std::io::Result<Self> {
-        let syncer = WalSyncer::new(engine, synced);
+        let syncer = WalSyncer::new(engine, synced)?;
         match sync_latency {
             None => Self::start_thread(syncer, monitor),
             Some(latency) => Ok(Self::start_task(syncer, latency, monitor)),
@@ -201,6 +203,7 @@ fn notify_waiters(waiting: Vec<OnSynced>, failure: Option<&str>) {
 struct WalSyncer {
     engine: Arc<dyn Engine>,
     synced: SyncWatermark,
+    directory: Option<DirectoryWatch>,
     /// After a failed sync the kernel may have dropped the pages: a later success would prove
     /// nothing about them, so the first failure is final.
     failure: Option<String>,
@@ -213,6 +216,12 @@ enum FlushError {
     Engine(EngineError),
     #[error("{0}")]
     Watermark(StorageError),
+    #[error(
+        "the data directory was deleted or replaced, so {} is not the open database; see \
+         docs/operate/recovery.md",
+        .0.display()
+    )]
+    DirectoryLost(PathBuf),
 }
 
 fn sync_error(what: &str) -> StorageError {
@@ -222,12 +231,14 @@ fn sync_error(what: &str) -> StorageError {
 }
 
 impl WalSyncer {
-    fn new(engine: Arc<dyn Engine>, synced: SyncWatermark) -> Self {
-        Self {
+    fn new(engine: Arc<dyn Engine>, synced: SyncWatermark) -> std::io::Result<Self> {
+        let directory = engine.find_permanent_file().map(DirectoryWatch::open);
+        Ok(Self {
             engine,
             synced,
+            directory: directory.transpose()?,
             failure: None,
-        }
+        })
     }
 
     fn sync_and_notify(&mut self, waiting: Vec<OnSynced>) {
@@ -244,10 +255,18 @@ impl WalSyncer {
         flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), FlushError>,
     ) {
         if self.failure.is_none()
-            && let Err(error) = flush(&*self.engine, &mut self.synced)
+            && let Err(error) =
+                flush(&*self.engine, &mut self.synced).and_then(|()| self.check_directory())
         {
             tracing::error!(%error, "the log cannot be written");
             self.failure = Some(error.to_string());
+        }
+    }
+
+    fn check_directory(&self) -> Result<(), FlushError> {
+        match self.directory.as_ref().and_then(DirectoryWatch::find_lost) {
+            Some(dir) => Err(FlushError::DirectoryLost(dir.to_owned())),
+            None => Ok(()),
         }
     }
 

@@ -17,6 +17,7 @@
 
 pub mod archive;
 mod db;
+mod directory_watch;
 mod engine;
 mod error;
 mod files;

@@ -245,6 +245,10 @@ impl Engine for RocksEngine {
         Vec::from([CURRENT, IDENTITY].map(|name| self.0.path().join(name)))
     }
 
+    fn find_permanent_file(&self) -> Option<PathBuf> {
+        Some(self.0.path().join(IDENTITY))
+    }
+
     fn compact_tables(&self) -> Result<(), EngineError> {
         // Flushing also deletes the old write-ahead logs.
         self.flush_memtables()?;
