@@ -10,6 +10,7 @@ use tokio::fs;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::directory::{DirectoryStore, allow_missing, io_error};
+use crate::identity::IdentityGuard;
 use crate::s3::S3Store;
 use crate::{BackupStoreError, ListSorter, SortedList, StoreBackend, StoredFile, is_s3_url};
 
@@ -20,7 +21,7 @@ pub type BlobStream = BoxStream<'static, io::Result<Vec<u8>>>;
 
 /// A directory or S3 prefix that holds blobs.
 #[derive(Debug)]
-pub struct BlobStore(pub(crate) StoreBackend);
+pub struct BlobStore(pub(crate) StoreBackend, pub(crate) Option<IdentityGuard>);
 
 impl BlobStore {
     /// Parses a directory path or `s3://BUCKET/PREFIX`, without any I/O. S3 is configured by
@@ -31,11 +32,20 @@ impl BlobStore {
     /// [`BackupStoreError::Address`] or [`BackupStoreError::Environment`].
     pub fn new(location: &Path) -> Result<Self, BackupStoreError> {
         if !is_s3_url(location) {
-            return Ok(Self(StoreBackend::Directory(DirectoryStore::new(location))));
+            let directory = DirectoryStore::new(location);
+            return Ok(Self(StoreBackend::Directory(directory), None));
         }
 
         let store = S3Store::from_url(&location.display().to_string())?;
-        Ok(Self(StoreBackend::Store(store)))
+        Ok(Self(StoreBackend::Store(store), None))
+    }
+
+    /// Returns the full path or URL of a key.
+    pub fn full_name(&self, key: &str) -> String {
+        match &self.0 {
+            StoreBackend::Directory(directory) => directory.path(key).display().to_string(),
+            StoreBackend::Store(store) => store.full_name(key),
+        }
     }
 
     /// Writes a blob durably. A failure may leave a partial blob.
@@ -43,20 +53,21 @@ impl BlobStore {
     /// # Errors
     /// Any error of the store.
     pub async fn put_blob(&self, key: &str, content: Vec<u8>) -> Result<(), BackupStoreError> {
+        self.check_identity().await?;
         match &self.0 {
             StoreBackend::Directory(directory) => {
                 let path = directory.path(key);
                 let written = write_durably(&path, key.split('/').count(), &content).await;
-                written.map_err(|why| io_error(&path, why))
+                written.map_err(|why| io_error(&path, why))?;
             }
             StoreBackend::Store(store) => {
                 let path = store.resolve_key(key);
                 let written = store.s3.put(&path, content.into()).await;
-                written
-                    .map(drop)
-                    .map_err(|e| store.convert_error(&path, &e))
+                written.map_err(|e| store.convert_error(&path, &e))?;
             }
         }
+        // The share may have gone since the first check.
+        self.check_identity().await
     }
 
     /// Opens a blob. Returns `None` if it does not exist.
@@ -64,6 +75,17 @@ impl BlobStore {
     /// # Errors
     /// Any error of the store.
     pub async fn open_blob(&self, key: &str) -> Result<Option<BlobStream>, BackupStoreError> {
+        if let Some(blob) = self.open_unchecked(key).await? {
+            return Ok(Some(blob));
+        }
+        // Only the right store can tell that a blob does not exist.
+        self.check_identity().await.map(|()| None)
+    }
+
+    pub(crate) async fn open_unchecked(
+        &self,
+        key: &str,
+    ) -> Result<Option<BlobStream>, BackupStoreError> {
         match &self.0 {
             StoreBackend::Directory(directory) => {
                 let path = directory.path(key);
@@ -93,6 +115,7 @@ impl BlobStore {
     /// # Errors
     /// Any error of the store.
     pub async fn list_folder(&self, key: &str) -> Result<Vec<String>, BackupStoreError> {
+        self.check_identity().await?;
         match &self.0 {
             StoreBackend::Directory(directory) => {
                 let path = directory.path(key);
@@ -120,6 +143,7 @@ impl BlobStore {
         key: &str,
         scratch: &Path,
     ) -> Result<SortedList, BackupStoreError> {
+        self.check_identity().await?;
         let mut names = ListSorter::new(scratch);
         match &self.0 {
             StoreBackend::Directory(directory) => {
@@ -147,10 +171,13 @@ impl BlobStore {
         key: &str,
         mut each: impl FnMut(StoredFile),
     ) -> Result<(), BackupStoreError> {
+        self.check_identity().await?;
         match &self.0 {
-            StoreBackend::Directory(directory) => directory.visit_tree(key, &mut each),
-            StoreBackend::Store(store) => store.visit_tree(key, each).await,
+            StoreBackend::Directory(directory) => directory.visit_tree(key, &mut each)?,
+            StoreBackend::Store(store) => store.visit_tree(key, each).await?,
         }
+        // A share that goes meanwhile cuts the listing short without an error.
+        self.check_identity().await
     }
 
     /// Deletes a blob if it exists.
@@ -158,6 +185,7 @@ impl BlobStore {
     /// # Errors
     /// Any error of the store.
     pub async fn delete_blob(&self, key: &str) -> Result<(), BackupStoreError> {
+        self.check_identity().await?;
         match &self.0 {
             StoreBackend::Directory(directory) => {
                 let path = directory.path(key);

@@ -29,6 +29,15 @@ pub enum BackupStoreError {
         /// The S3 endpoint.
         endpoint: String,
     },
+    /// The location lacks the file that identifies the node's store.
+    #[error(
+        "{0} is missing, so this is not the node's store, and nothing is written there: mount the \
+         store; if it was really emptied, create an empty file of that name"
+    )]
+    WrongStore(String),
+    /// The node does not know yet which identity its store must have.
+    #[error("this node has not adopted its store yet: run `meridian doctor`")]
+    Unidentified,
     /// The backup does not exist.
     #[error("{0} does not exist: list the backups with `meridian backup list`")]
     Missing(String),

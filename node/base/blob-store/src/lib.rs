@@ -13,6 +13,7 @@
 //! | `journal/LINEAGE-INDEX-DIGEST.KIND` | what was taken away up to a log index |
 //! | `LINEAGE-INDEX.keys` | the API keys at a log index, from release 0.4 or earlier |
 //! | `*.sweep` | a marker that exists while unused parts are deleted |
+//! | `ID.store` | an empty file by which nodes recognise the store |
 //!
 //! Backups, parts and the journal may be encrypted. The other files hold only ids, so that a node
 //! can thin backups without the private key.
@@ -23,6 +24,7 @@ mod blobs;
 mod directory;
 mod encryption;
 mod error;
+mod identity;
 mod journal;
 mod lists;
 mod manifest;

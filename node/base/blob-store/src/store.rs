@@ -112,6 +112,7 @@ impl BackupStore {
     /// # Errors
     /// Fails if the directory is not writable or the bucket cannot be listed.
     pub async fn prepare(&self) -> Result<(), BackupStoreError> {
+        self.blobs.check_identity().await?;
         match &self.blobs.0 {
             StoreBackend::Directory(directory) => directory.prepare(),
             StoreBackend::Store(store) => store.check_access().await,
@@ -141,13 +142,11 @@ impl BackupStore {
 
     /// Returns the full path or URL of a key.
     pub fn full_name(&self, key: &str) -> String {
-        match &self.blobs.0 {
-            StoreBackend::Directory(directory) => directory.path(key).display().to_string(),
-            StoreBackend::Store(store) => store.full_name(key),
-        }
+        self.blobs.full_name(key)
     }
 
     pub(crate) async fn list_root(&self) -> Result<Vec<StoredFile>, BackupStoreError> {
+        self.blobs.check_identity().await?;
         match &self.blobs.0 {
             StoreBackend::Directory(directory) => directory.list_root(),
             StoreBackend::Store(store) => store.list_root().await,
@@ -233,6 +232,7 @@ impl BackupStore {
         file: NewFile<'_>,
         stop: &CancellationToken,
     ) -> Result<(), BackupStoreError> {
+        self.blobs.check_identity().await?;
         let mut upload = match &self.blobs.0 {
             StoreBackend::Directory(directory) => Upload::File(directory.start_upload(file.key)?),
             StoreBackend::Store(store) => {
@@ -244,7 +244,8 @@ impl BackupStore {
             .run_until_cancelled(fill_upload(&mut upload, file))
             .await;
         let Err(failed) = filled.unwrap_or(Err(BackupStoreError::Stopped)) else {
-            return Ok(());
+            // The share may have gone since the first check.
+            return self.blobs.check_identity().await;
         };
 
         // A temporary file is removed on drop.

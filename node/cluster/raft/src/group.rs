@@ -9,6 +9,7 @@ mod propose;
 mod rebuild;
 mod snapshot;
 mod start;
+mod stores;
 mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,7 @@ use crate::types::{Config, NodeId, RaftNode};
 
 pub use outdated::{OutdatedReplica, RebuildObstacle};
 pub use start::{DataCheck, GroupConfig};
+pub use stores::{StoreRecord, StoreRole};
 
 /// The longest command, in bytes. One must always fit into a message between nodes.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;

@@ -41,7 +41,9 @@ mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 pub use fault::{Impairment, ReplicaFault, SnapshotDownload, StallCause};
-pub use group::{DataCheck, GroupConfig, OutdatedReplica, RaftGroup, RebuildObstacle};
+pub use group::{
+    DataCheck, GroupConfig, OutdatedReplica, RaftGroup, RebuildObstacle, StoreRecord, StoreRole,
+};
 pub use health::{OUTAGE_AFTER, PROBE_INTERVAL, Pace, PaceTracker, WRITE_OVERDUE};
 pub use link_table::{LinkTable, Reach};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};

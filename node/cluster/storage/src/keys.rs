@@ -55,6 +55,10 @@ pub enum MetaKey {
     Applied,
     /// The last completed archive run.
     Archived,
+    /// The identity and the location of the node's attachment store.
+    AttachmentStore,
+    /// The identity and the location of the node's backup store.
+    BackupStore,
 }
 
 impl MetaKey {
@@ -75,6 +79,8 @@ impl MetaKey {
             Self::Trimmed => "trimmed",
             Self::Applied => "applied",
             Self::Archived => "archived",
+            Self::AttachmentStore => "attachment-store",
+            Self::BackupStore => "backup-store",
         }
     }
 

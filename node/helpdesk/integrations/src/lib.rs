@@ -17,6 +17,7 @@ mod outbox;
 mod request_body;
 pub mod secrets;
 mod spending;
+pub mod store_claim;
 pub mod topics;
 pub mod transcript;
 pub mod translation;

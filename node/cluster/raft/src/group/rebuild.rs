@@ -13,6 +13,7 @@ use meridian_storage::rebuild::{self, OldData};
 use meridian_storage::{Batch, Db, StorageError};
 use openraft::Raft;
 
+use super::stores::copy_store_records;
 use super::{GroupConfig, RaftGroup};
 use crate::convert;
 use crate::log_store::LogStore;
@@ -57,8 +58,8 @@ impl RaftGroup {
     }
 }
 
-/// Opens the database. If a rebuild is due, that is a new one with only the vote and the floor.
-/// Blocks.
+/// Opens the database. If a rebuild is due, that is a new one with only the vote, the floor and
+/// the records of the stores. Blocks.
 pub(super) fn open_database(config: &GroupConfig) -> Result<Arc<Db>, StorageError> {
     let storage = &*config.storage;
     let Some(old_dir) = rebuild::set_data_aside(storage, &config.data_dir)? else {
@@ -78,11 +79,11 @@ pub(super) fn open_database(config: &GroupConfig) -> Result<Arc<Db>, StorageErro
         .max(ordered)
         .max(outdated)
         .max(read_log_id(&old, group, MetaKey::VoteFloor)?);
+    let mut batch = copy_store_records(&old, group);
     drop(old);
 
     let db = Db::open(storage, &config.data_dir)?;
     db.claim(&config.identity())?;
-    let mut batch = Batch::default();
     if let Some(mut vote) = vote {
         // A former leader must not resume its term without its log.
         vote.committed = false;

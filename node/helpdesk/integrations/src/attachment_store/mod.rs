@@ -5,6 +5,7 @@
 //! | `chats/CHAT/ID` | a file; only the conversation's entry has its name |
 //! | `chats/EMAIL/ID` | a file of an email that is held as spam |
 //! | `clusters/CLUSTER/NODE` | an empty marker of each node that uses the store |
+//! | `ID.store` | an empty file by which nodes recognise the store |
 
 pub mod file_type;
 mod scanner;
@@ -31,6 +32,7 @@ use meridian_engine::driver::{DiskSpace, Driver};
 use meridian_engine::grants::UploadScope;
 use meridian_engine::storage_budget::{BudgetScope, StorageCharge, StorageClaim, StorageKind};
 use meridian_environment::settings::files::AttachmentSettings;
+use meridian_raft::StoreRole;
 use meridian_rpc::status::{
     StatusReason, file_too_large, invalid, reject_status, status_with_reason,
 };
@@ -46,11 +48,12 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use self::file_type::{check_extension, clean_file_name, complete_photo_name, detect_media_type};
+use crate::store_claim::StoreClaim;
 
 pub use self::sweep::SharingProblem;
 pub use self::sweep::list_sent_ids;
 
-const CHATS_FOLDER: &str = "chats";
+pub(crate) const CHATS_FOLDER: &str = "chats";
 /// Number of received uploads that are scanned and stored at once. Only these are in memory.
 const STORING_MAX: usize = 4;
 /// Longest pause of an upload, and the time by which it may fall behind the minimum rate.
@@ -60,7 +63,7 @@ const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 /// Disk space of the smallest file.
 const BLOCK_BYTES: u64 = 4 << 10;
 
-/// Opens the store that `--attachments` names, if any, and adds its sweeps to a node.
+/// Opens the store that `--attachments` names, if any, and adds its tasks to a node.
 pub(crate) fn install(
     context: &NodeContext,
     registry: &mut Registry,
@@ -72,13 +75,15 @@ pub(crate) fn install(
 
     let store = Arc::new(AttachmentStore {
         driver: context.driver.clone(),
-        blobs: BlobStore::new(location)?,
+        blobs: BlobStore::new(location)?.with_guard(),
+        claim: StoreClaim::new(context.driver.clone(), StoreRole::Attachments, location),
         settings: settings.files.clone(),
         spool: settings.data_dir.clone(),
         storing: Semaphore::new(STORING_MAX),
         in_flight_bytes: AtomicU64::new(0),
     });
     registry.add_restarting_task("attachment sweep", &store, AttachmentStore::run_sweeps);
+    registry.add_restarting_task("attachment watch", &store, AttachmentStore::watch_store);
     Ok(Some(store))
 }
 
@@ -89,6 +94,8 @@ pub(crate) enum FileRefusal {
     NoStore,
     #[error("too many files")]
     TooMany,
+    #[error("the attachment store is unavailable")]
+    Unavailable,
     /// The words of the store or of a messenger's provider.
     #[error("{0}")]
     Rejected(String),
@@ -98,6 +105,7 @@ pub(crate) enum FileRefusal {
 pub struct AttachmentStore {
     driver: Arc<Driver>,
     blobs: BlobStore,
+    claim: StoreClaim,
     settings: AttachmentSettings,
     /// The directory for the unnamed files of uploads in progress, and of long lists.
     spool: PathBuf,
@@ -129,6 +137,11 @@ impl AttachmentStore {
     /// Returns the limits on files.
     pub fn settings(&self) -> &AttachmentSettings {
         &self.settings
+    }
+
+    /// Lets the store's guard learn its identity. Until then, only existing files can be read.
+    async fn settle_claim(&self) -> anyhow::Result<()> {
+        self.claim.settle(&self.blobs).await
     }
 
     /// Stores a visitor's file from an email or a messenger. Fails if a retry may store it.
@@ -270,6 +283,7 @@ impl AttachmentStore {
             Person::Visitor => "visitor-",
             _ => "staff-",
         };
+        self.settle_claim().await.map_err(store_failure)?;
         let stored = self.blobs.list_folder(&chat_folder(scope.chat)).await;
         let (stored, max) = (
             stored.map_err(store_failure)?,
@@ -323,6 +337,7 @@ impl AttachmentStore {
         to: &ChatId,
         file: &Attachment,
     ) -> Result<bool, Status> {
+        self.settle_claim().await.map_err(store_failure)?;
         if self.open_file(to, file).await?.is_some() {
             return Ok(true);
         }
@@ -338,11 +353,9 @@ impl AttachmentStore {
     }
 
     /// Lists the files of all chats but those in `erased`, for a backup. Blocks.
-    pub async fn list_backup_parts(
-        &self,
-        erased: &BTreeSet<String>,
-    ) -> Result<SortedList, BackupStoreError> {
-        list_stored_parts(&self.blobs, erased, &self.spool).await
+    pub async fn list_backup_parts(&self, erased: &BTreeSet<String>) -> anyhow::Result<SortedList> {
+        self.settle_claim().await?;
+        Ok(list_stored_parts(&self.blobs, erased, &self.spool).await?)
     }
 
     /// Opens a file for a backup. Returns `None` if it was deleted.
@@ -356,7 +369,11 @@ impl AttachmentStore {
 
     /// Deletes the file of a removed message. After a failure, a sweep deletes it.
     pub async fn delete_file(&self, chat: &ChatId, id: &str) {
-        match self.blobs.delete_blob(&file_key(chat, id)).await {
+        let deleted = async {
+            self.settle_claim().await?;
+            anyhow::Ok(self.blobs.delete_blob(&file_key(chat, id)).await?)
+        };
+        match deleted.await {
             Ok(()) => count_result(Operation::Attachment, "deleted"),
             Err(error) => record_store_failure(error),
         }

@@ -4,6 +4,7 @@
 //! of pending deletions.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,17 +40,46 @@ pub enum SharingProblem {
 }
 
 impl AttachmentStore {
-    /// Writes this node's marker, then sweeps periodically while it leads. Runs until aborted.
+    /// Writes this node's marker, and keeps checking the store, so that its absence raises the
+    /// alert even if nobody sends a file. Runs until aborted.
+    pub(crate) async fn watch_store(self: Arc<Self>) {
+        let mut has_marker = false;
+        loop {
+            self.wait_in_service().await;
+
+            // A check that hangs holds a thread, so no second one starts beside it.
+            let mut check = pin!(self.check_store(has_marker));
+            let checked = loop {
+                match timeout(RETRY_DELAY, &mut check).await {
+                    Ok(checked) => break checked,
+                    Err(_) => record_store_failure("it does not answer"),
+                }
+            };
+            // A store that has failed may have lost the marker.
+            has_marker = checked.map_err(record_store_failure).is_ok();
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn check_store(&self, has_marker: bool) -> anyhow::Result<()> {
+        if !has_marker {
+            self.write_marker().await?;
+        }
+        Ok(self.blobs.check_identity().await?)
+    }
+
+    async fn wait_in_service(&self) {
+        while !self.knows_cluster() || self.driver.lifecycle().is_superseded() {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Sweeps periodically while this node leads. Runs until aborted.
     pub(crate) async fn run_sweeps(self: Arc<Self>) {
         let interval = Duration::from_secs(self.settings.attachment_sweep_seconds);
         let lifecycle = self.driver.lifecycle();
-        while !self.knows_cluster() || lifecycle.is_superseded() {
-            sleep(POLL_INTERVAL).await;
-        }
-        while let Err(error) = self.write_marker().await {
-            record_store_failure(error);
-            sleep(RETRY_DELAY).await;
-        }
+        self.wait_in_service().await;
+
         loop {
             let (began, run) = (Instant::now(), self.read_archive_run());
             let delay = if !self.driver.is_leader() || lifecycle.is_superseded() {
@@ -131,6 +161,7 @@ impl AttachmentStore {
             Some(chat) if chat.closed.is_none_or(|closed| closed < recently) => return Ok(()),
             Some(chat) => list_sent_ids(self.driver.history(), chat).await?,
         };
+        self.settle_claim().await?;
         let folder = chat_folder(id);
         for file in self.blobs.list_folder(&folder).await? {
             if !used.contains(&file) {
@@ -179,6 +210,8 @@ impl AttachmentStore {
 
     /// Writes this node's marker and returns its folder.
     async fn write_marker(&self) -> anyhow::Result<String> {
+        self.settle_claim().await?;
+
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
         let records = self.driver.history().read_audit_records(1, 1).await?;

@@ -40,6 +40,9 @@ use crate::language::{infer_language, revise_language};
 
 /// Maximum duration of a download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Age up to which a message waits for a failing attachment store. It then arrives without its
+/// file, because it holds up the sender's later messages, and the provider gives up in the end.
+const FILE_WAIT_MS_MAX: Millis = Millis::from_mins(10);
 /// Maximum size of the details of a message's origin.
 const ORIGIN_BYTES_MAX: usize = 512;
 
@@ -330,7 +333,10 @@ impl ChannelGateway {
                     .await?;
             }
             InboundContent::File { id, name } => {
-                match self.store_file(webhook, id, name, received).await? {
+                match self
+                    .store_file(webhook, message, id, name, received)
+                    .await?
+                {
                     Ok(file) => content.attachment = Some(file),
                     Err(reason) => {
                         placeholder = "file";
@@ -405,6 +411,7 @@ impl ChannelGateway {
     async fn store_file(
         &self,
         webhook: Webhook<'_>,
+        message: &InboundMessage,
         id: &str,
         name: &str,
         received: &mut ReceivedMessage,
@@ -431,7 +438,14 @@ impl ChannelGateway {
             .await?;
         let stored = store
             .store_received(&chat, BudgetScope::Contact, name.to_owned(), content)
-            .await?;
+            .await;
+
+        let is_overdue =
+            UtcTime::from_millis(message.sent_at) < self.driver.now() - FILE_WAIT_MS_MAX;
+        let stored = match stored {
+            Err(_) if is_overdue => Err(FileRefusal::Unavailable),
+            other => other?,
+        };
         if stored.is_ok() {
             received.new.chat = chat;
         }

@@ -40,7 +40,7 @@ pub(super) fn check_files(node: NodeId, facts: &FileFacts, found: &mut Vec<Findi
             SharingProblem::Unusable(why) => warn(
                 node,
                 &format!("its attachment store fails: {why}"),
-                "check --attachments, and the permissions to list, read, write and delete",
+                "see docs/operate/runbooks/attachments-failing.md",
             ),
             SharingProblem::MissingNode(other) => warn(
                 *other,

@@ -166,7 +166,7 @@ impl BackupSource {
         tracing::warn!(count, first, "the attachment store lacks files of chats");
         anyhow::ensure!(
             !is_store_empty,
-            "the attachment store is empty, but chats have files; check that it is mounted"
+            "the attachment store is empty, but chats have files; restore them from a backup"
         );
         Ok(())
     }
