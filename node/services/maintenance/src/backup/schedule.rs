@@ -13,6 +13,8 @@ use meridian_blob_store::{
 };
 use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_environment::settings::NodeSettings;
+use meridian_integrations::store_claim::StoreClaim;
+use meridian_raft::StoreRole;
 use meridian_time::{Backoff, Millis, UtcTime};
 use parking_lot::Mutex;
 use tokio::fs::File;
@@ -73,6 +75,7 @@ struct LastAttempt {
 pub struct BackupSchedule {
     source: Arc<BackupSource>,
     store: BackupStore,
+    claim: StoreClaim,
     interval: Duration,
     started: Instant,
     progress: Mutex<ScheduleProgress>,
@@ -93,7 +96,10 @@ impl BackupSchedule {
 
         Ok(Some(Arc::new(Self {
             source: source.clone(),
-            store: BackupStore::new(location)?.with_scratch(source.scratch.clone()),
+            store: BackupStore::new(location)?
+                .with_guard()
+                .with_scratch(source.scratch.clone()),
+            claim: StoreClaim::new(source.driver.clone(), StoreRole::Backups, location),
             interval: Duration::from_secs(settings.backup.backup_interval_seconds),
             started: Instant::now(),
             progress: Mutex::default(),
@@ -140,11 +146,15 @@ impl BackupSchedule {
         work.await.expect("the backup schedule has panicked");
     }
 
-    /// Waits for the first audit record too, because the lineage depends on it.
+    /// Waits for the first audit record too, because the lineage depends on it, and for the store.
     async fn wait_ready(&self) {
         let driver = &self.source.driver;
         while !driver.lifecycle().is_ready() || driver.state().meta().audit.records == 0 {
             sleep(TICK).await;
+        }
+        while let Err(error) = self.claim.settle(self.store.blobs()).await {
+            self.progress.lock().store_failure = Some(log_failure(error));
+            sleep(self.interval.min(CHECK_INTERVAL)).await;
         }
     }
 
