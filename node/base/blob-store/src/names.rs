@@ -124,10 +124,13 @@ pub enum BackupKind {
     Manual,
     /// It has all chats, but some attachments could not be read.
     Partial,
+    /// A node wrote it, and it lacks attachments that no store has any more. An older backup is no
+    /// better, so it replaces those like a complete one, and erased data still leaves on time.
+    Lossy,
 }
 
 impl BackupKind {
-    const ALL: [Self; 3] = [Self::Scheduled, Self::Manual, Self::Partial];
+    const ALL: [Self; 4] = [Self::Scheduled, Self::Manual, Self::Partial, Self::Lossy];
 
     /// Returns the word in file names.
     pub fn as_str(self) -> &'static str {
@@ -135,6 +138,7 @@ impl BackupKind {
             Self::Scheduled => "scheduled",
             Self::Manual => "manual",
             Self::Partial => "partial",
+            Self::Lossy => "lossy",
         }
     }
 }

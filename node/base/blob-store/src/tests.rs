@@ -217,7 +217,7 @@ async fn a_lost_archive_file_fails_the_backup_and_a_lost_attachment_does_not() {
 
     let job = job_at(2_000, &[attachment("c1")]);
     let deleted = f.store.write_backup(&job, content(), async |_| Ok(None));
-    assert!(deleted.await.unwrap().name.ends_with("-scheduled.backup"));
+    assert!(deleted.await.unwrap().name.ends_with("-lossy.backup"));
     let job = job_at(3_000, &[attachment("c1")]);
     let unreadable = f
         .store
@@ -248,6 +248,20 @@ async fn a_lost_attachment_keeps_its_copy_or_makes_the_backup_partial() {
         let name = f.write_without_parts(&job).await.name;
         assert!(name.ends_with("-partial.backup"), "{name}");
     }
+}
+
+#[tokio::test]
+async fn a_lossy_backup_lets_the_last_complete_one_expire() {
+    let f = StoreFixture::new().await;
+    f.write(&job_at(0, &[])).await;
+
+    let later = job_at(40 * DAY_MS, &[attachment("c1")]);
+    assert_eq!(f.write_without_parts(&later).await.lost_attachments, 1);
+    f.store.thin_backups(&later.id, KEEP_MS).await.unwrap();
+
+    let kept = f.store.list().await.unwrap();
+    let kinds = Vec::from_iter(kept.iter().map(|backup| backup.kind));
+    assert_eq!(kinds, [BackupKind::Lossy]);
 }
 
 #[tokio::test]

@@ -32,7 +32,7 @@ const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Selects the obsolete ones among a cluster's backups, which are sorted oldest first.
 ///
 /// Keeps all of the last hour, the last of each hour for a day, and then the last of each day.
-/// Manual backups only expire. The newest complete backup always stays, or else the newest one.
+/// Manual backups only expire. The newest one that is not partial always stays, or else the newest.
 pub(crate) fn select_obsolete(
     backups: &[StoredBackup],
     now_ms: i64,

@@ -23,7 +23,7 @@ const UNREADABLE_MAX: usize = 20;
 pub struct BackupJob {
     /// Its id.
     pub id: BackupId,
-    /// Its kind, unless it turns out partial.
+    /// Its kind, unless it turns out partial or lossy.
     pub kind: BackupKind,
     /// The public keys to encrypt for; empty = no encryption.
     pub recipients: Vec<BackupRecipient>,
@@ -46,6 +46,8 @@ pub struct WrittenBackup {
     pub copied_parts: usize,
     /// The reason that the backup is partial, if it is.
     pub attachments_problem: Option<String>,
+    /// Number of attachments that it lacks because their store does not have them.
+    pub lost_attachments: usize,
 }
 
 impl BackupStore {
@@ -117,6 +119,7 @@ impl BackupStore {
             name: String::new(),
             copied_parts: 0,
             attachments_problem: job.attachments_problem.clone(),
+            lost_attachments: 0,
         };
         self.copy_parts(job, folder, &archive, open_part, &mut written)
             .await?;
@@ -130,8 +133,10 @@ impl BackupStore {
             written.attachments_problem = self.describe_gap(job, &absent).await?;
         }
 
+        written.lost_attachments = absent.len();
         written.name = match written.attachments_problem {
-            None => job.id.file_name(job.kind),
+            None if absent.is_empty() => job.id.file_name(job.kind),
+            None => job.id.file_name(BackupKind::Lossy),
             Some(_) => job.id.file_name(BackupKind::Partial),
         };
         let file = NewFile {
@@ -146,8 +151,8 @@ impl BackupStore {
 
     /// Returns the reason that the `absent` attachments make a backup partial, if they do.
     ///
-    /// A file without any copy leaves a scheduled backup complete. Otherwise none would be complete
-    /// again, and the last complete one would keep erased data forever.
+    /// A file without any copy only makes a scheduled backup lossy. Otherwise all later ones would
+    /// be partial, and the last complete one would keep erased data forever.
     async fn describe_gap(
         &self,
         job: &BackupJob,
@@ -202,9 +207,9 @@ impl BackupStore {
             match copied {
                 Ok(()) => written.copied_parts += 1,
                 Err(BackupStoreError::Stopped) => {}
+                Err(error) if is_attachment && is_absent(&error) => absent.add_line(name),
                 // The file was still being uploaded when it was listed.
                 Err(BackupStoreError::Incomplete { .. }) if is_attachment => {}
-                Err(error) if is_attachment && is_absent(&error) => absent.add_line(name),
                 Err(error @ BackupStoreError::Source { .. }) if is_attachment => {
                     written.attachments_problem = Some(error.to_string());
                     unreadable += 1;
@@ -252,7 +257,11 @@ impl BackupStore {
     }
 }
 
-/// True if a file is lost, or was deleted after it was listed.
+/// True if a file is lost or cut short, or was deleted after it was listed.
 fn is_absent(error: &BackupStoreError) -> bool {
-    matches!(error, BackupStoreError::Source { why, .. } if why.kind() == ErrorKind::NotFound)
+    match error {
+        BackupStoreError::Source { why, .. } => why.kind() == ErrorKind::NotFound,
+        BackupStoreError::Incomplete { arrived, announced } => arrived < announced,
+        _ => false,
+    }
 }

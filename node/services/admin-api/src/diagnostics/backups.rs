@@ -43,6 +43,17 @@ pub(super) fn check_backups(node: NodeId, facts: &BackupFacts, found: &mut Vec<F
     if let Some(failure) = schedule.failures.first() {
         problems.push(format!("its scheduled backups fail: {failure}"));
     }
+    if schedule.is_lossy {
+        let problem = "the newest backup lacks attachments that their store has lost";
+        let fix = "see docs/operate/runbooks/attachments-failing.md";
+        add_findings(
+            found,
+            (Severity::Warning, "node"),
+            ids.clone(),
+            problem,
+            fix,
+        );
+    }
     if schedule.unprotected > 2 * schedule.interval + OVERDUE_MARGIN {
         let minutes = schedule.unprotected.as_secs() / 60;
         problems.push(match schedule.newest_age {
@@ -69,6 +80,7 @@ mod tests {
                 interval: Duration::from_secs(900),
                 newest_age: Some(age),
                 unprotected: age,
+                is_lossy: false,
                 failures: Vec::new(),
             }),
         };

@@ -39,6 +39,8 @@ pub struct ScheduleStatus {
     pub newest_age: Option<Duration>,
     /// Age of the newest complete backup, or else the time since this node started.
     pub unprotected: Duration,
+    /// True if the newest backup lacks attachments that no store has. It still counts for the ages.
+    pub is_lossy: bool,
     /// The current failures of this node.
     pub failures: Vec<String>,
 }
@@ -47,6 +49,7 @@ pub struct ScheduleStatus {
 struct ScheduleProgress {
     /// Cluster time of the newest complete backup.
     newest_ms: Option<UtcTime>,
+    is_lossy: bool,
     /// The failure of the last attempt. A newer backup of any node ends it.
     backup_failure: Option<String>,
     store_failure: Option<String>,
@@ -126,6 +129,7 @@ impl BackupSchedule {
             interval: self.interval,
             newest_age,
             unprotected: newest_age.unwrap_or_else(|| self.started.elapsed()),
+            is_lossy: progress.is_lossy,
             failures: failures.into_iter().flatten().cloned().collect(),
         }
     }
@@ -323,6 +327,7 @@ impl BackupSchedule {
             progress.backup_failure = None;
         }
         progress.newest_ms = newest_ms;
+        progress.is_lossy = backups.last().is_some_and(|b| b.kind == BackupKind::Lossy);
         Ok(())
     }
 
@@ -380,7 +385,10 @@ impl BackupSchedule {
             .write_backup(&job, state, async |part| source.open_part(part).await);
         let written = written.await?;
 
-        if written.attachments_problem.is_none() {
+        if written.lost_attachments > 0 {
+            let count = written.lost_attachments;
+            tracing::warn!(name = written.name, count, "a backup lacks attachments");
+        } else if written.attachments_problem.is_none() {
             let copied_parts = written.copied_parts;
             tracing::info!(name = written.name, copied_parts, "a backup is complete");
         }

@@ -207,7 +207,8 @@ fn register_backup_age(meter: &Meter, driver: &Arc<Driver>, schedule: Arc<Backup
         emit(observed.report_status().failures.len() as f64, &[]);
     });
 
-    let about = "Age of the newest complete backup. Without one, the time since the node started.";
+    let about =
+        "Age of the newest complete or lossy backup. Without one, the time since the node started.";
     let info = ("meridian_backup_age", "s", about);
     register_gauge(meter, driver, info, move |_, emit| {
         emit(schedule.report_status().unprotected.as_secs_f64(), &[]);
