@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { readFileSync, readdirSync, statSync } from "node:fs";
+import { readFileSync, readdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, savePictures } from "./harness/browser.js";
@@ -326,6 +326,32 @@ test.describe.serial("messengers", () => {
     await office.cluster.call("PrivacyService/EraseVisitor", { visitorId: chat.contactId });
     await office.deliver(telegram, album[0]);
     assert.deepEqual(await office.listChats(), []);
+  });
+
+  test("retries a file while its store is away, and shows an overdue one as missing", async () => {
+    await office.hire("store-away", []);
+    const sender = 81;
+    const buildDocument = (file_name, fields) => {
+      const document = { ...telegram.addFile("BILL"), file_name };
+      return telegram.buildWebhook({ sender, document, ...fields });
+    };
+    await office.deliver(telegram, buildDocument("first.txt"));
+    const recent = buildDocument("recent.txt");
+    const overdue = buildDocument("overdue.txt", { date: Math.floor(Date.now() / 1000) - 3600 });
+
+    const store = join(office.cluster.directory, "attachments");
+    renameSync(store, `${store}-away`);
+    assert.equal((await office.post(telegram, recent)).status, 503);
+    await office.deliver(telegram, overdue);
+    renameSync(`${store}-away`, store);
+    await office.deliver(telegram, recent);
+
+    const [{ chatId }] = await office.listChats();
+    const entries = await office.listVisitorMessages(chatId);
+    assert.deepEqual(
+      entries.map(({ attachment, text }) => attachment?.name ?? text.trim()),
+      ["first.txt", "[file] overdue.txt (the attachment store is unavailable)", "recent.txt"],
+    );
   });
 
   test("marks a bot on Telegram, and lets the visitor ask for a person", GATE, async () => {

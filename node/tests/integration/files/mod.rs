@@ -14,6 +14,7 @@ mod replies;
 mod samples;
 mod senders;
 pub mod smtp;
+mod stores;
 mod support;
 mod survey;
 mod transcripts;

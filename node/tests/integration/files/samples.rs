@@ -42,13 +42,13 @@ async fn call_api(caller: &Browser, method: &str, request: Value) -> Value {
     serde_json::from_str(&body).unwrap()
 }
 
-fn spawn_server(dir: &Path, flags: &[&str]) -> Process {
+pub(super) fn spawn_server(dir: &Path, flags: &[&str]) -> Process {
     let ports = free_ports(2).unwrap();
     spawn_node(dir, 1, ports[0], ports[1], flags)
 }
 
 /// Returns the content of each file under `dir`, by its relative path.
-fn read_tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(super) fn read_tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let files = list_files(dir).into_iter().map(|path| {
         let name = path.strip_prefix(dir).unwrap().to_owned();
         (name, std::fs::read(&path).unwrap())
@@ -56,7 +56,7 @@ fn read_tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files.collect()
 }
 
-fn write_tree(dir: &Path, files: BTreeMap<PathBuf, Vec<u8>>) {
+pub(super) fn write_tree(dir: &Path, files: BTreeMap<PathBuf, Vec<u8>>) {
     for (name, bytes) in files {
         let path = dir.join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -66,7 +66,7 @@ fn write_tree(dir: &Path, files: BTreeMap<PathBuf, Vec<u8>>) {
 
 impl FilesFixture {
     /// Signs Anna on at a single server, which proves that it accepts writes.
-    async fn sign_on(dir: &Path, node: Process) -> Self {
+    pub(super) async fn sign_on(dir: &Path, node: Process) -> Self {
         wait_until("the server accepts agents", async || {
             Desktop::open(&node, 0).await.is_ok()
         })
@@ -105,7 +105,7 @@ impl FilesFixture {
 }
 
 /// Starts a new cluster of one node, with a queue and Anna.
-async fn start_new_server(dir: &Path, flags: &[&str]) -> FilesFixture {
+pub(super) async fn start_new_server(dir: &Path, flags: &[&str]) -> FilesFixture {
     let node = spawn_server(dir, flags);
     let members = vec![Member {
         node_id: 1,
