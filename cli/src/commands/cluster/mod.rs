@@ -96,6 +96,8 @@ pub enum ClusterCommand {
     /// entry in that node's log is applied, even if it was never committed. Entries that only the
     /// lost nodes had are gone.
     ///
+    /// If the directory is damaged, it takes the part before the damage, and says when that ends.
+    ///
     /// The new cluster replaces the old one, whose nodes stop serving once they hear of it.
     Recover(RecoverArgs),
     /// Return a cluster to service after a recovery or a restore has replaced it

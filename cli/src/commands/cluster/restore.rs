@@ -32,7 +32,7 @@ pub struct RecoverArgs {
     from: PathBuf,
     #[command(flatten)]
     first: FirstNodeArgs,
-    /// Confirm that the majority is permanently lost, and accept possible data loss
+    /// Confirm that the majority is permanently lost or damaged, and accept possible data loss
     #[arg(long)]
     accept_loss: bool,
     /// Discard this log entry and all later ones, because it stops every node. The new cluster
@@ -147,7 +147,10 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         confirm::require_terminal("Recovery abandons the old cluster.")?;
         let mut verify: Vec<OsString> = vec!["verify".into(), from.clone().into()];
         verify.extend(flags.iter().cloned());
-        let summary = run_node_binary(&program, &verify).await?;
+        let summary = match run_node_binary(&program, &verify).await {
+            Err(CliError::Failed(text)) if text.contains("but can be recovered") => text,
+            verified => verified?,
+        };
         let question = format!(
             "{summary}\n\
              Entries that only other nodes had are lost. This node's uncommitted entries apply.\n\

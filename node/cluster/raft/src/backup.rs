@@ -376,32 +376,87 @@ pub struct OfflineStore {
     identity: pb::Identity,
     applied: pb::Applied,
     end: LogId,
+    damage: Option<DirectoryDamage>,
+}
+
+/// The damage of a data directory that is readable up to a point.
+#[derive(Debug)]
+pub struct DirectoryDamage {
+    /// The error for which a start refuses the directory.
+    pub cause: StorageError,
+    /// True if it is certain that no acknowledged write is missing.
+    pub is_complete: bool,
 }
 
 impl OfflineStore {
-    /// Opens a stopped node's data directory and checks its log.
+    /// Opens as much of a stopped node's data directory as precedes any damage. Changes nothing.
     ///
     /// # Errors
-    /// [`RestoreError`].
+    /// [`RestoreError`], also if the damage leaves no log entry.
     pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Self, RestoreError> {
         let nothing = || RestoreError::NoState(data_dir.to_owned());
-        Self::from_db(Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?)
+        let remains = Db::open_remains(storage, data_dir)?.ok_or_else(nothing)?;
+        let is_complete = remains.is_complete;
+        let mut damage = remains
+            .damage
+            .map(|cause| DirectoryDamage { cause, is_complete });
+
+        let opened = Self::load(remains.db.into(), |log, applied| {
+            // A gap may hide lost changes of the state. An unreadable block of the log does not,
+            // and the recovery needs only the entries that the state lacks.
+            let cause = match log.check_integrity(applied) {
+                Err(cause @ StorageError::Database { .. }) if cause.is_damage() => cause,
+                checked => return Ok(checked?.last),
+            };
+            let mut last = applied;
+            let mut has_gap = false;
+            let index_after = |id: Option<LogId>| id.map_or(0, |id| id.index + 1);
+            let read = log.visit_entries(index_after(applied), u64::MAX, &mut |entry, _| {
+                has_gap = entry.log_id.index != index_after(last);
+                if !has_gap {
+                    last = Some(entry.log_id);
+                }
+                !has_gap
+            });
+
+            let is_complete = is_complete && read.is_ok() && !has_gap;
+            damage = Some(DirectoryDamage { cause, is_complete });
+            Ok(last)
+        });
+        match (opened, damage) {
+            (Err(RestoreError::NoState(_)), Some(damage)) => Err(damage.cause.into()),
+            (opened, damage) => Ok(Self { damage, ..opened? }),
+        }
     }
 
     /// Checks the log of an open database, whose state must not change while it is read.
     pub(crate) fn from_db(db: std::sync::Arc<Db>) -> Result<Self, RestoreError> {
+        Self::load(db, |log, applied| Ok(log.check_integrity(applied)?.last))
+    }
+
+    /// Loads the store. `find_end` gets the last applied entry, and returns the last usable one.
+    fn load(
+        db: std::sync::Arc<Db>,
+        find_end: impl FnOnce(LogStore, Option<LogId>) -> Result<Option<LogId>, StorageError>,
+    ) -> Result<Self, RestoreError> {
         let nothing = || RestoreError::NoState(db.dir().to_owned());
         let identity = db.owner()?.ok_or_else(nothing)?;
         let applied: pb::Applied = db.get_meta(GROUP, MetaKey::Applied)?.unwrap_or_default();
         let last = convert::decode_log_id_opt(applied.last_applied.as_ref());
-        let checked = LogStore::new(db.clone(), GROUP).check_integrity(last)?;
-        let end = checked.last.max(last).ok_or_else(nothing)?;
+        let end = find_end(LogStore::new(db.clone(), GROUP), last)?;
+        let end = end.max(last).ok_or_else(nothing)?;
         Ok(Self {
             db,
             identity,
             applied,
             end,
+            damage: None,
         })
+    }
+
+    /// Takes the damage that [`OfflineStore::open`] has found, if any.
+    pub fn take_damage(&mut self) -> Option<DirectoryDamage> {
+        self.damage.take()
     }
 
     /// Returns the directory of the database, for errors.

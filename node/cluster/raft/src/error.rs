@@ -17,6 +17,14 @@ pub enum StartError {
     /// The data directory cannot be used; the error says what to do.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The data directory is damaged.
+    #[error("{damage}. {cure}")]
+    Damaged {
+        /// The damage.
+        damage: StorageError,
+        /// The next step.
+        cure: DamageCure,
+    },
     /// The data directory needs a build with other rules.
     #[error(transparent)]
     Rules(#[from] RulesError),
@@ -29,6 +37,30 @@ pub enum StartError {
     /// openraft rejected the stored state.
     #[error("Raft did not start: {0}")]
     Raft(#[from] Fatal<Config>),
+}
+
+/// The next step for a node whose data is damaged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum DamageCure {
+    /// Other voters have the data of this node.
+    #[error(
+        "The other voters have the data: move this directory away, and replace the node with \
+         `meridian cluster join-token NEW_ID --replaces {0}`"
+    )]
+    Replace(NodeId),
+    /// The node was the only voter. The damage may hide a later change of the membership.
+    #[error(
+        "Its readable data names no other voter. Unless the cluster has grown since, keep this \
+         directory, and save what is readable with `meridian cluster recover --accept-loss`"
+    )]
+    Recover,
+    /// The membership is unreadable.
+    #[error(
+        "If the cluster has other voters, replace the node with `meridian cluster join-token \
+         NEW_ID --replaces {0}`. Otherwise keep this directory, and run `meridian cluster recover \
+         --accept-loss`, which saves what is readable or points to a backup"
+    )]
+    Unknown(NodeId),
 }
 
 /// An error while proposing a command.

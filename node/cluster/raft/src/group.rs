@@ -2,6 +2,7 @@
 
 mod barrier;
 mod condition;
+mod damage;
 mod majority;
 mod members;
 mod outdated;

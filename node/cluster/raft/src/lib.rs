@@ -39,7 +39,7 @@ pub mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
+pub use error::{DamageCure, MemberError, ProposeError, ReadError, SnapshotError, StartError};
 pub use fault::{Impairment, ReplicaFault, SnapshotDownload, StallCause};
 pub use group::{
     DataCheck, GroupConfig, OutdatedReplica, RaftGroup, RebuildObstacle, StoreRecord, StoreRole,

@@ -88,18 +88,19 @@ impl SnapshotDir {
     /// [`StorageError::CorruptSnapshot`] names a file that may simply be removed.
     pub fn open_newest(&self) -> Result<Option<SnapshotFile>, StorageError> {
         self.files.make_dir(&self.path)?;
-        let mut newest: Option<PathBuf> = None;
         for path in self.list_files()? {
-            match path.extension().and_then(|e| e.to_str()) {
-                Some(TEMP_EXTENSION) => {
-                    std::fs::remove_file(&path).map_err(StorageError::io(&path))?
-                }
-                Some(EXTENSION) => newest = newest.max(Some(path)),
-                _ => {}
+            if path.extension().is_some_and(|e| e == TEMP_EXTENSION) {
+                std::fs::remove_file(&path).map_err(StorageError::io(&path))?;
             }
         }
+        self.read_newest()
+    }
 
-        let Some(path) = newest else {
+    /// Opens the newest snapshot, checked whole. Changes nothing.
+    pub(crate) fn read_newest(&self) -> Result<Option<SnapshotFile>, StorageError> {
+        let files = self.list_files()?.into_iter();
+        let finished = files.filter(|path| path.extension().is_some_and(|e| e == EXTENSION));
+        let Some(path) = finished.max() else {
             return Ok(None);
         };
         let file = SnapshotFile::open(&path)?;

@@ -32,6 +32,16 @@ pub struct Db {
     closed: watch::Sender<()>,
 }
 
+/// The readable part of a stopped node's database.
+pub struct DbRemains {
+    /// The database, for reading only. It holds a prefix of the writes.
+    pub db: Db,
+    /// The damage for which a start refuses the directory, if any.
+    pub damage: Option<StorageError>,
+    /// True if it is certain that no synced write is missing.
+    pub is_complete: bool,
+}
+
 impl Db {
     /// Opens the database in `data_dir/db`, creating it only in a new directory. A torn, unsynced
     /// log tail is truncated without error.
@@ -43,35 +53,44 @@ impl Db {
     /// - [`StorageError::Corrupt`] if synced writes are missing
     /// - [`StorageError::Database`] if the engine cannot recover it
     pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Arc<Self>, StorageError> {
+        Self::open_checked(storage, data_dir, |_| Ok(()))
+    }
+
+    /// Opens the database if it passes `check`, which gets a claimed one for reading only.
+    ///
+    /// Opening for writing deletes the write-ahead log, also the part after any damage. So all
+    /// checks come first, and a directory that fails one stays as it was.
+    ///
+    /// # Errors
+    /// As for [`Db::open`], or the error of `check`.
+    pub fn open_checked(
+        storage: &dyn Storage,
+        data_dir: &Path,
+        check: impl FnOnce(Self) -> Result<(), StorageError>,
+    ) -> Result<Arc<Self>, StorageError> {
         let dir = data_dir.join("db");
         let state = identity::check_directory(storage, data_dir)?;
+        let is_claimed = matches!(state, DirectoryState::Claimed(_));
+        let sequence = SyncWatermark::read_sequence(data_dir)?;
+        if is_claimed || sequence > Some(0) {
+            let db = Self::wrap_read_only(storage, data_dir, storage.open_read_only(&dir)?);
+            db.check_synced_writes(storage, sequence)?;
+            if is_claimed {
+                check(db)?;
+            }
+        }
+
         let files = storage.files();
         files.make_dir(&dir)?;
         restrict_dirs(data_dir, &dir)?;
         if state == DirectoryState::New {
             identity::write_owner(&files, data_dir, None)?;
         }
-        let synced = match SyncWatermark::open(data_dir)? {
-            Some(synced) => synced,
+        let synced = match sequence {
+            Some(sequence) => SyncWatermark::open(data_dir, sequence)?,
             None => SyncWatermark::create(&files, data_dir)?,
         };
-        // Recovery deletes the log files, so list them now for the error message.
-        let logs = storage.wal_files(&dir)?;
-        let engine = storage.open(&dir, !matches!(state, DirectoryState::Claimed(_)))?;
-        let recovered = engine.sequence();
-        if recovered < synced.sequence() {
-            return Err(StorageError::Corrupt {
-                place: format!(
-                    "the write-ahead log ({}) in {}",
-                    logs.join(", "),
-                    dir.display()
-                ),
-                what: format!(
-                    "it can be read up to write {recovered}, but {} were on disk",
-                    synced.sequence()
-                ),
-            });
-        }
+        let engine = storage.open(&dir, !is_claimed)?;
         let sync_monitor = SyncMonitor::default();
         let flusher = Flusher::start(
             engine.clone(),
@@ -92,18 +111,31 @@ impl Db {
         }))
     }
 
-    /// Opens the database of a directory that has one; `None` where none was ever made.
+    /// Opens for reading as much of a stopped node's database as is readable. Changes nothing.
+    /// Returns `None` if no database was ever made.
     ///
     /// # Errors
-    /// As for [`Db::open`].
-    pub fn open_existing(
+    /// As for [`Db::open`], but damage is an error only if nothing is readable.
+    pub fn open_remains(
         storage: &dyn Storage,
         data_dir: &Path,
-    ) -> Result<Option<Arc<Self>>, StorageError> {
-        match identity::check_directory(storage, data_dir)? {
-            DirectoryState::Claimed(_) => Self::open(storage, data_dir).map(Some),
-            DirectoryState::New | DirectoryState::Creating => Ok(None),
-        }
+    ) -> Result<Option<DbRemains>, StorageError> {
+        let dir = data_dir.join("db");
+        let damage = match identity::check_directory(storage, data_dir) {
+            Ok(DirectoryState::Claimed(_)) => None,
+            Ok(DirectoryState::New | DirectoryState::Creating) => return Ok(None),
+            Err(error) if error.is_damage() && storage.has_data(&dir) => Some(error),
+            Err(error) => return Err(error),
+        };
+
+        let db = Self::wrap_read_only(storage, data_dir, storage.open_remains(&dir)?);
+        let complete = SyncWatermark::read_sequence(data_dir)
+            .and_then(|sequence| db.check_synced_writes(storage, sequence).map(|()| sequence));
+        Ok(Some(DbRemains {
+            db,
+            is_complete: matches!(complete, Ok(Some(_))),
+            damage: complete.err().or(damage),
+        }))
     }
 
     /// Opens a directory's database for reading, even while a node runs on it. Changes nothing.
@@ -119,17 +151,39 @@ impl Db {
             return Ok(None);
         };
 
-        let dir = data_dir.join("db");
-        Ok(Some(Self {
+        let engine = storage.open_read_only(&data_dir.join("db"))?;
+        Ok(Some(Self::wrap_read_only(storage, data_dir, engine)))
+    }
+
+    fn wrap_read_only(storage: &dyn Storage, data_dir: &Path, engine: Arc<dyn Engine>) -> Self {
+        Self {
             flusher: None,
             sync_monitor: SyncMonitor::default(),
-            engine: storage.open_read_only(&dir)?,
+            engine,
             data_dir: data_dir.to_owned(),
-            dir,
+            dir: data_dir.join("db"),
             files: storage.files(),
             owners: OwnerFilter::new(),
             closed: watch::Sender::new(()),
-        }))
+        }
+    }
+
+    /// Checks that the engine has recovered all writes up to the watermark `synced`.
+    fn check_synced_writes(
+        &self,
+        storage: &dyn Storage,
+        synced: Option<u64>,
+    ) -> Result<(), StorageError> {
+        let recovered = self.engine.sequence();
+        let Some(synced) = synced.filter(|synced| *synced > recovered) else {
+            return Ok(());
+        };
+
+        let logs = storage.wal_files(&self.dir)?.join(", ");
+        Err(StorageError::Corrupt {
+            place: format!("the write-ahead log ({logs}) in {}", self.dir.display()),
+            what: format!("it can be read up to write {recovered}, but {synced} were on disk"),
+        })
     }
 
     /// Checks that the directory belongs to `expected`. Records the owner at the first start.

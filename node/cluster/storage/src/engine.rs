@@ -39,6 +39,15 @@ pub trait Storage: Send + Sync {
         self.open(dir, false)
     }
 
+    /// Opens for reading as much of a stopped node's database as is readable. Changes no file.
+    ///
+    /// # Errors
+    /// [`StorageError::Locked`] if a node runs on it. [`StorageError::Database`] if nothing is
+    /// readable.
+    fn open_remains(&self, dir: &Path) -> Result<Arc<dyn Engine>, StorageError> {
+        self.open_read_only(dir)
+    }
+
     /// Notes that a closed database's directory was renamed. Only a simulated disk needs this.
     fn follow_rename(&self, _from: &Path, _to: &Path) {}
 
@@ -49,7 +58,7 @@ pub trait Storage: Send + Sync {
     /// cannot be read.
     fn families(&self, dir: &Path) -> Option<BTreeSet<String>>;
 
-    /// Returns the name of a required file that `dir` lacks, if any.
+    /// Returns the name of a required file that `dir` lacks or that is useless, if any.
     fn missing_file(&self, dir: &Path) -> Option<&'static str>;
 
     /// Lists the write-ahead log files in `dir`, for error messages.

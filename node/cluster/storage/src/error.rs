@@ -4,8 +4,8 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The fix for a node whose data cannot be trusted.
-const REPAIR: &str = "To repair: move its data directory away, and replace this node with `meridian cluster join-token NEW_ID --replaces ID`";
+/// The fix for a node whose data cannot be trusted. The steps depend on its cluster.
+const REPAIR: &str = "See docs/operate/runbooks/damaged-disk.md";
 
 /// The alternative for a node whose data is sound, but does not suit it.
 const REPLACE: &str = "join with an empty directory and a token from `meridian cluster join-token NEW_ID --replaces ID`";
@@ -56,7 +56,7 @@ pub enum StorageError {
     },
     /// The database is gone, including the vote, so the node must not continue as the same voter.
     #[error(
-        "{dir} is empty, but {left} is there: the database was lost. Restore it whole, or else: {}",
+        "{dir} is empty, but {left} is there: the database was lost. {}",
         REPAIR
     )]
     Lost {
@@ -177,6 +177,18 @@ impl StorageError {
         let path = path.as_ref().to_owned();
         move |source| Self::Io { path, source }
     }
+
+    /// Returns true if stored data is damaged or missing, so that no retry can help.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Incomplete { .. }
+            | Self::Lost { .. }
+            | Self::Corrupt { .. }
+            | Self::CorruptArchive { .. } => true,
+            Self::Database { source, .. } => source.is_damage,
+            _ => false,
+        }
+    }
 }
 
 impl From<StorageError> for io::Error {
@@ -187,12 +199,19 @@ impl From<StorageError> for io::Error {
 
 /// An engine-specific error.
 #[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub struct EngineError(Box<dyn Error + Send + Sync>);
+#[error("{cause}")]
+pub struct EngineError {
+    cause: Box<dyn Error + Send + Sync>,
+    /// True if the engine's files are damaged or missing.
+    pub(crate) is_damage: bool,
+}
 
 impl EngineError {
     /// Wraps the engine's own error.
     pub fn new(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self(source.into())
+        Self {
+            cause: source.into(),
+            is_damage: false,
+        }
     }
 }

@@ -87,8 +87,12 @@ pub(crate) fn check_directory(
             if !data_dir.join(watermark::NAME).is_file() {
                 return Err(incomplete(data_dir, watermark::NAME));
             }
-            if storage.families(&db).is_some_and(|found| found != own) {
-                return Err(StorageError::NotADatabase { file: db });
+            match storage.families(&db).filter(|found| *found != own) {
+                Some(found) if found.is_subset(&own) => {
+                    return Err(incomplete(&db, "complete manifest"));
+                }
+                Some(_) => return Err(StorageError::NotADatabase { file: db }),
+                None => {}
             }
         }
     }

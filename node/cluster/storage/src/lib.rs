@@ -38,7 +38,7 @@ mod watermark;
 #[cfg(test)]
 mod tests;
 
-pub use db::Db;
+pub use db::{Db, DbRemains};
 pub use engine::{
     Batch, BatchOp, Engine, EngineStats, RawRecord, ReadView, Records, Storage, SyncLatency,
 };

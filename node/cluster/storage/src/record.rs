@@ -16,9 +16,14 @@ const HEAD: usize = 5;
 
 /// Wraps `payload`, to be stored under `key`.
 pub fn seal(key: &[u8], payload: &[u8]) -> Vec<u8> {
+    seal_as(FORMAT, key, payload)
+}
+
+/// Wraps `payload` in the given format.
+pub(crate) fn seal_as(format: u8, key: &[u8], payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEAD + payload.len());
-    out.push(FORMAT);
-    out.extend_from_slice(&checksum(FORMAT, key, payload).to_be_bytes());
+    out.push(format);
+    out.extend_from_slice(&checksum(format, key, payload).to_be_bytes());
     out.extend_from_slice(payload);
     out
 }
@@ -27,8 +32,7 @@ pub fn seal(key: &[u8], payload: &[u8]) -> Vec<u8> {
 /// errors.
 ///
 /// # Errors
-/// [`StorageError::NewerFormat`], which is checked before the checksum, or
-/// [`StorageError::Corrupt`].
+/// [`StorageError::NewerFormat`] or [`StorageError::Corrupt`].
 pub fn unseal<'a>(
     key: &[u8],
     value: &'a [u8],
@@ -41,7 +45,8 @@ pub fn unseal<'a>(
     let Some((head, payload)) = value.split_at_checked(HEAD) else {
         return Err(corrupt("the value is too short"));
     };
-    if head[0] > FORMAT {
+    // If the checksum is that of this format, only the format's byte is damaged.
+    if head[0] > FORMAT && head[1..] != checksum(FORMAT, key, payload).to_be_bytes() {
         return Err(StorageError::NewerFormat {
             place: place(),
             found: head[0],
@@ -77,9 +82,9 @@ mod tests {
             unseal(b"other", &sealed, place),
             Err(StorageError::Corrupt { .. })
         ));
-        for at in 1..sealed.len() {
+        for bit in 0..sealed.len() * 8 {
             let mut bad = sealed.clone();
-            bad[at] ^= 1;
+            bad[bit / 8] ^= 1 << (bit % 8);
             assert!(matches!(
                 unseal(b"k", &bad, place),
                 Err(StorageError::Corrupt { .. })
@@ -90,8 +95,7 @@ mod tests {
 
     #[test]
     fn reports_a_newer_format() {
-        let mut sealed = seal(b"k", b"payload");
-        sealed[0] = FORMAT + 1;
+        let sealed = seal_as(FORMAT + 1, b"k", b"payload");
         assert!(matches!(
             unseal(b"k", &sealed, place),
             Err(StorageError::NewerFormat { found, .. }) if found == FORMAT + 1

@@ -1,10 +1,14 @@
 //! The engine of a real node: RocksDB. None of its types are known outside this file.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use meridian_runtime::blocking::run_background;
+use meridian_runtime::scratch::find_scratch_dir;
 use rocksdb::properties::{
     CUR_SIZE_ALL_MEM_TABLES, ESTIMATE_PENDING_COMPACTION_BYTES, TOTAL_SST_FILES_SIZE,
 };
@@ -12,6 +16,8 @@ use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Direction, Env,
     IteratorMode, Options, ReadOptions, Snapshot, WriteBatch,
 };
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
 
 use crate::engine::{Batch, BatchOp, Engine, EngineStats, RawRecord, ReadView, Records, Storage};
 use crate::error::{EngineError, StorageError};
@@ -29,6 +35,10 @@ const WRITEBACK_BYTES: u64 = 1 << 20;
 const INFO_LOG_BYTES_MAX: usize = 1 << 20;
 /// The file that says which files make up the database.
 const CURRENT: &str = "CURRENT";
+/// Starts the name of a manifest, which lists the tables.
+const MANIFEST_PREFIX: &str = "MANIFEST-";
+/// The file that a process locks while it has the database open for writing.
+const LOCK: &str = "LOCK";
 /// The file with the database's random id.
 const IDENTITY: &str = "IDENTITY";
 /// The property that reports a family's write slowdowns and stops, as text.
@@ -83,6 +93,24 @@ impl Storage for RocksStorage {
         }
     }
 
+    // The recovery mode ends the write-ahead log at its first damaged record. RocksDB's `repair`
+    // is not used, because it skips damaged records and tables, and so leaves unnoticed holes.
+    fn open_remains(&self, dir: &Path) -> Result<Arc<dyn Engine>, StorageError> {
+        if is_locked(dir) {
+            let dir = dir.to_owned();
+            return Err(StorageError::Locked { dir });
+        }
+        if !has_lost_current(dir) {
+            return self.open_read_only(dir);
+        }
+
+        // RocksDB opens all of its files at once, so the links can go afterwards.
+        let scratch = find_scratch_dir();
+        let links = tempfile::tempdir_in(&scratch).map_err(StorageError::io(&scratch))?;
+        link_with_new_current(dir, links.path()).map_err(StorageError::io(dir))?;
+        self.open_read_only(links.path())
+    }
+
     fn has_data(&self, dir: &Path) -> bool {
         std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some())
     }
@@ -94,7 +122,7 @@ impl Storage for RocksStorage {
     }
 
     fn missing_file(&self, dir: &Path) -> Option<&'static str> {
-        (!dir.join(CURRENT).is_file()).then_some(CURRENT)
+        has_lost_current(dir).then_some("CURRENT file that names a manifest")
     }
 
     fn wal_files(&self, dir: &Path) -> Result<Vec<String>, StorageError> {
@@ -109,6 +137,40 @@ impl Storage for RocksStorage {
         names.sort();
         Ok(names)
     }
+}
+
+/// Returns true if another process has the database open for writing.
+fn is_locked(dir: &Path) -> bool {
+    File::open(dir.join(LOCK)).is_ok_and(|file| {
+        let locked = fcntl_lock(&file, FlockOperation::NonBlockingLockShared);
+        matches!(locked, Err(Errno::AGAIN | Errno::ACCESS))
+    })
+}
+
+/// Returns true if `CURRENT` is missing, or names no manifest that exists.
+fn has_lost_current(dir: &Path) -> bool {
+    match std::fs::read_to_string(dir.join(CURRENT)) {
+        Ok(line) => !line
+            .strip_suffix('\n')
+            .is_some_and(|name| name.starts_with(MANIFEST_PREFIX) && dir.join(name).is_file()),
+        Err(error) => error.kind() != ErrorKind::PermissionDenied,
+    }
+}
+
+/// Fills `links` with links to the files in `dir`, and a `CURRENT` that names the newest manifest.
+fn link_with_new_current(dir: &Path, links: &Path) -> io::Result<()> {
+    let mut newest = String::new();
+    for file in std::fs::read_dir(std::path::absolute(dir)?)? {
+        let file = file?;
+        let name = file.file_name().to_string_lossy().into_owned();
+        if name != CURRENT {
+            symlink(file.path(), links.join(&name))?;
+        }
+        if name.starts_with(MANIFEST_PREFIX) && (name.len(), &name) > (newest.len(), &newest) {
+            newest = name;
+        }
+    }
+    std::fs::write(links.join(CURRENT), newest + "\n")
 }
 
 /// Starts the process's threads for flushes and compactions, unless they run already.
@@ -145,7 +207,16 @@ fn options(create: bool) -> Options {
 }
 
 fn error(source: rocksdb::Error) -> EngineError {
-    EngineError::new(source)
+    // Damage has many kinds: a flipped version, for example, is "not supported". Of the system's
+    // errors, only a missing file and an unreadable sector are damage.
+    let is_damage = source.kind() != rocksdb::ErrorKind::IOError
+        || ["No such file", "Input/output error"]
+            .iter()
+            .any(|cause| source.as_ref().contains(cause));
+
+    let mut error = EngineError::new(source);
+    error.is_damage = is_damage;
+    error
 }
 
 struct RocksEngine(DB);

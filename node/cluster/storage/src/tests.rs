@@ -89,11 +89,9 @@ fn a_corrupt_or_newer_value_is_named() {
     assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
     let text = error.to_string();
     assert!(text.contains("vote") && text.contains("/db"), "{text}");
-    assert!(text.contains("replace this node"), "{text}");
+    assert!(text.contains("damaged-disk.md"), "{text}");
 
-    let mut value = record::seal(&key, b"\x08\x01");
-    value[0] = record::FORMAT + 1;
-    let error = put(&value);
+    let error = put(&record::seal_as(record::FORMAT + 1, &key, b"\x08\x01"));
     assert!(matches!(error, StorageError::NewerFormat { .. }), "{error}");
 }
 

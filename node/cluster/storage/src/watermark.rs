@@ -40,30 +40,31 @@ impl SyncWatermark {
         Ok(synced)
     }
 
-    /// Opens the file; `None` if there is none.
-    pub(crate) fn open(data_dir: &Path) -> Result<Option<Self>, StorageError> {
+    /// Reads the number of the last write known to be on disk; `None` if there is no file.
+    pub(crate) fn read_sequence(data_dir: &Path) -> Result<Option<u64>, StorageError> {
         let path = data_dir.join(NAME);
-        let file = match File::options().read(true).write(true).open(&path) {
-            Ok(file) => file,
+        let bytes = match std::fs::read(&path) {
+            Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(StorageError::io(&path)(error)),
         };
-        let bytes = std::fs::read(&path).map_err(StorageError::io(&path))?;
         let payload = record::unseal(NAME.as_bytes(), &bytes, || path.display().to_string())?;
         let number = payload.try_into().map_err(|_| StorageError::Corrupt {
             place: path.display().to_string(),
             what: "it does not contain a sequence number".to_owned(),
         })?;
-        Ok(Some(Self {
-            file,
-            sequence: u64::from_be_bytes(number),
-            path,
-        }))
+        Ok(Some(u64::from_be_bytes(number)))
     }
 
-    /// The number of the last write known to be on disk.
-    pub(crate) fn sequence(&self) -> u64 {
-        self.sequence
+    /// Opens the file, which holds `sequence`.
+    pub(crate) fn open(data_dir: &Path, sequence: u64) -> Result<Self, StorageError> {
+        let path = data_dir.join(NAME);
+        let file = File::options().write(true).open(&path);
+        Ok(Self {
+            file: file.map_err(StorageError::io(&path))?,
+            path,
+            sequence,
+        })
     }
 
     /// Records that the log is durable through `number`. Call it only after the fsync.

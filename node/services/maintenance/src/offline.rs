@@ -1,17 +1,19 @@
 //! Offline commands for data directories and backups: check, verify, restore and recover.
 
+mod damage;
 mod download;
 
 use std::collections::BTreeSet;
 use std::fs::Permissions;
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::backup::journal::Journal;
 use crate::backup::replay::format_time;
 use crate::backup::{
-    self, PoisonArgs, ReplayInputs, RestoreAudit, RestoreInputs, SalvageError, VerifiedBackup,
-    last_applied_index,
+    self, PoisonArgs, ReplayInputs, RestoreAudit, RestoreInputs, SalvageError, SalvagedBackup,
+    VerifiedBackup, last_applied_index,
 };
 use clap::{Args, Parser};
 use futures::future::LocalBoxFuture;
@@ -25,11 +27,12 @@ use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::scratch::find_scratch_dir;
-use meridian_storage::archive;
+use meridian_storage::{StorageError, archive};
 use meridian_time::UtcTime;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
+use self::damage::{describe_damage, describe_newest_backup, point_to_backup};
 use self::download::DownloadedBackup;
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
@@ -78,10 +81,10 @@ pub enum OfflineCommand {
         first: NewClusterArgs,
     },
     /// Create the first node of a new cluster from a surviving node, after permanently losing the
-    /// majority
+    /// majority, or from the damaged data of the only voter
     ///
-    /// Keeps every log entry of that node, committed or not. Data that only the lost nodes had is
-    /// gone. Old nodes stop serving once they hear of the new cluster.
+    /// Keeps every log entry of that node, committed or not, up to any damage. Data that only the
+    /// lost nodes had is gone. Old nodes stop serving once they hear of the new cluster.
     Recover {
         /// Data directory of the surviving node. It is not changed
         #[arg(long)]
@@ -157,10 +160,29 @@ pub struct NewClusterArgs {
 pub enum OfflineError {
     /// The loss was not accepted.
     #[error(
-        "--accept-loss is missing: recovery discards data that only the lost nodes had; if they \
-         can come back, start those nodes instead"
+        "--accept-loss is missing: recovery discards data that only the lost nodes had, and \
+         writes after any damage; if they can come back, start those nodes instead"
     )]
     LossNotAccepted,
+    /// The data directory is damaged, but a recovery can use it.
+    #[error("{} is damaged, but can be recovered: {content}", dir.display())]
+    Damaged {
+        /// The directory.
+        dir: PathBuf,
+        /// The readable part, and the damage.
+        content: String,
+    },
+    /// The damage leaves nothing to recover.
+    #[error(
+        "{damage}.\nThis data cannot be recovered. Use another node, or else `meridian backup \
+         restore`. {backups}"
+    )]
+    Unreadable {
+        /// The damage.
+        damage: StorageError,
+        /// The newest backup, or the way to find it.
+        backups: String,
+    },
     /// The chats have attachments, and no place for them was given.
     #[error(
         "--attachments is missing: the chats have attachments ({0}); give the new nodes' \
@@ -272,7 +294,12 @@ impl OfflineCommand {
                     rehearse_at: Some(env.clock.now()),
                     ..poison
                 };
-                run_blocking(move || verify_directory(&env, &file, &poison, &scratch)).await
+                let backups = describe_newest_backup().await;
+                run_blocking(move || {
+                    verify_directory(&env, &file, &poison, &scratch, &backups)
+                        .map_err(|error| point_to_backup(error, &backups))
+                })
+                .await
             }
             Self::Verify { file, identity, .. } => {
                 let download =
@@ -288,7 +315,12 @@ impl OfflineCommand {
                 poison,
                 ..
             } => {
-                run_blocking(move || recover_cluster(&env, &from, &poison, &first, &scratch)).await
+                let backups = describe_newest_backup().await;
+                run_blocking(move || {
+                    recover_cluster(&env, &from, &poison, &first, &scratch, &backups)
+                        .map_err(|error| point_to_backup(error, &backups))
+                })
+                .await
             }
         }
     }
@@ -331,16 +363,41 @@ fn verify_directory(
     data: &Path,
     poison: &PoisonArgs,
     scratch: &Path,
+    backups: &str,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), poison)?;
-    let folder = archive::directory_in(data);
-    for file in &salvaged.file.header().archive {
-        meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()))
-            .map_err(RestoreError::from)?;
-    }
+    let salvaged = salvage_directory(env, data, poison, scratch)?;
 
     let content = describe_backup(salvaged.file.header()) + &salvaged.warnings;
-    Ok(format!("{} is intact: {content}", data.display()))
+    match describe_damage(&salvaged, backups) {
+        None => Ok(format!("{} is intact: {content}", data.display())),
+        Some(damage) => Err(OfflineError::Damaged {
+            dir: data.to_owned(),
+            content: content + &damage,
+        }),
+    }
+}
+
+/// Makes a backup of a data directory, and checks the archive files that it needs.
+fn salvage_directory(
+    env: &Environment,
+    data: &Path,
+    poison: &PoisonArgs,
+    scratch: &Path,
+) -> Result<SalvagedBackup, OfflineError> {
+    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), poison)?;
+
+    let folder = archive::directory_in(data);
+    for file in &salvaged.file.header().archive {
+        let read = meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()));
+        read.map_err(|error| match error {
+            StorageError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
+                let what = "it is missing".to_owned();
+                RestoreError::from(StorageError::CorruptArchive { path, what })
+            }
+            other => other.into(),
+        })?;
+    }
+    Ok(salvaged)
 }
 
 fn recover_cluster(
@@ -349,8 +406,9 @@ fn recover_cluster(
     poison: &PoisonArgs,
     first: &NewClusterArgs,
     scratch: &Path,
+    backups: &str,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), poison)?;
+    let salvaged = salvage_directory(env, from, poison, scratch)?;
     let backup = VerifiedBackup::open(salvaged.file.path())?;
     first.check_former_member(backup.header())?;
 
@@ -374,8 +432,11 @@ fn recover_cluster(
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
     let steps = first.describe_next_steps(backup.header(), &node);
+    let damage = describe_damage(&salvaged, backups).map_or_else(String::new, |lines| {
+        format!("{lines}\n{} stays as it was.", from.display())
+    });
     Ok(format!(
-        "{steps}{}{}\n{REPLACEMENT_NOTICE}",
+        "{steps}{}{}\n{REPLACEMENT_NOTICE}{damage}",
         salvaged.warnings, replayed.summary
     ))
 }

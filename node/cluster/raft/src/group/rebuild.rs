@@ -14,7 +14,7 @@ use meridian_storage::{Batch, Db, StorageError};
 use openraft::Raft;
 
 use super::stores::copy_store_records;
-use super::{GroupConfig, RaftGroup};
+use super::{GroupConfig, RaftGroup, damage};
 use crate::convert;
 use crate::log_store::LogStore;
 use crate::peers::Peers;
@@ -63,7 +63,8 @@ impl RaftGroup {
 pub(super) fn open_database(config: &GroupConfig) -> Result<Arc<Db>, StorageError> {
     let storage = &*config.storage;
     let Some(old_dir) = rebuild::set_data_aside(storage, &config.data_dir)? else {
-        return Db::open(storage, &config.data_dir);
+        let check = |db| damage::check_database(config, db);
+        return Db::open_checked(storage, &config.data_dir, check);
     };
 
     let group = config.group;

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::barrier::LogOpener;
-use super::{RaftGroup, members, rebuild, snapshot};
+use super::{RaftGroup, damage, members, rebuild, snapshot};
 use crate::campaign::{self, LeaderContact};
 use crate::error::StartError;
 use crate::forwarder::Forwarder;
@@ -124,8 +124,8 @@ impl RaftGroup {
     /// added by a leader.
     ///
     /// # Errors
-    /// [`StartError::Storage`] if the directory cannot be trusted, [`StartError::Config`] if the
-    /// configuration cannot be used.
+    /// [`StartError::Damaged`] or [`StartError::Storage`] if the directory cannot be trusted,
+    /// [`StartError::Config`] if the configuration cannot be used.
     pub async fn start(
         config: GroupConfig,
         machine: impl StateMachine,
@@ -142,7 +142,10 @@ impl RaftGroup {
         let peers = config.build_peers()?;
 
         let store_config = config.clone();
-        let opened = spawn_blocking(move || open_stores(&store_config, machine));
+        let opened = spawn_blocking(move || {
+            let opened = open_stores(&store_config, machine);
+            opened.map_err(|error| damage::add_cure(&store_config, error))
+        });
         let (db, log, machine) = opened
             .await
             .map_err(|error| StartError::Config(format!("the machine panicked: {error}")))??;

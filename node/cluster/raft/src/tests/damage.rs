@@ -152,7 +152,13 @@ async fn a_node_with_a_damaged_log_does_not_start() {
     let started = RaftGroup::start(config, Counter::default()).await;
     let error = started.err().unwrap();
     assert!(
-        matches!(&error, StartError::Storage(StorageError::Corrupt { .. })),
+        matches!(
+            &error,
+            StartError::Damaged {
+                damage: StorageError::Corrupt { .. },
+                ..
+            }
+        ),
         "{error}"
     );
     assert!(error.to_string().contains("write-ahead log"), "{error}");

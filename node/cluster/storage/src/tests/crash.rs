@@ -53,15 +53,15 @@ fn rejects_damage_to_synced_writes() {
         let (log, mut bytes) = log_of(dir.path());
         damage(&mut bytes);
         std::fs::write(&log, bytes).unwrap();
-        // The first attempt's partial recovery must not make the second one succeed.
-        for attempt in 0..2 {
+        // The first attempt must leave the log for the second.
+        for _ in 0..2 {
             let error = Db::open(&RocksStorage, dir.path()).err().unwrap();
             assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
             let text = error.to_string();
             assert!(text.contains(dir.path().to_str().unwrap()), "{text}");
-            assert!(text.contains("replace this node"), "{text}");
+            assert!(text.contains("damaged-disk.md"), "{text}");
             let name = log.file_name().unwrap().to_str().unwrap();
-            assert!(attempt > 0 || text.contains(name), "{text}");
+            assert!(text.contains(name), "{text}");
         }
     };
     damaged(&|bytes| {
@@ -205,7 +205,7 @@ fn writes_flushed_to_os_survive_a_kill() {
     // SIGKILL.
     process.kill().unwrap();
     process.wait().unwrap();
-    let synced = SyncWatermark::open(dir.path()).unwrap().unwrap();
-    assert_eq!(synced.sequence(), 0, "it was pushed, not synced");
+    let synced = SyncWatermark::read_sequence(dir.path()).unwrap();
+    assert_eq!(synced, Some(0), "it was pushed, not synced");
     assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(7));
 }

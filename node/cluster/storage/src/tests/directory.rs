@@ -192,8 +192,7 @@ fn a_crash_while_a_directory_is_made_does_no_harm() {
 fn rejects_a_directory_of_a_newer_format() {
     let dir = claimed_dir();
     let path = dir.path().join("IDENTITY");
-    let mut bytes = std::fs::read(&path).unwrap();
-    bytes[0] = record::FORMAT + 1;
+    let bytes = record::seal_as(record::FORMAT + 1, b"IDENTITY", b"");
     std::fs::write(&path, bytes).unwrap();
 
     let error = Db::open(&RocksStorage, dir.path())

@@ -28,8 +28,8 @@ use meridian_engine::replica::{self, encode_records};
 use meridian_proto::log::v1 as log;
 use meridian_raft::ReplayError;
 use meridian_raft::backup::{
-    self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
-    StateRecord,
+    self, DirectoryDamage, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError,
+    SeedNode, StateRecord,
 };
 use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
@@ -302,6 +302,8 @@ pub struct SalvagedBackup {
     pub file: SnapshotFile,
     /// The summary's lines about discarded entries and a diverged state; empty = none.
     pub warnings: String,
+    /// The directory's damage, if any. The backup then holds what precedes it.
+    pub damage: Option<DirectoryDamage>,
 }
 
 /// Writes a backup from the data directory of a stopped node, without changing the directory.
@@ -328,6 +330,11 @@ pub fn salvage(
     }
 
     let state = kept.state;
+    let damage = match remains.take_damage() {
+        // Not a single command precedes the damage.
+        Some(damage) if state.meta().index == 0 => return Err(damage.cause.into()),
+        damage => damage,
+    };
     // The last value of a key wins, as on disk.
     let mut added: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
     added.extend(kept.history);
@@ -354,5 +361,9 @@ pub fn salvage(
         state_hash: 0,
     };
     let file = remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?;
-    Ok(SalvagedBackup { file, warnings })
+    Ok(SalvagedBackup {
+        file,
+        warnings,
+        damage,
+    })
 }
