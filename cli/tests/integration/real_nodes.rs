@@ -184,6 +184,8 @@ async fn applies_config_and_explains_a_chat() {
     assert!(queue["fix"].as_str().is_some_and(|c| c.contains("queues")));
     let voter = about("membership").expect("one voter alone");
     assert_eq!(voter["severity"], "warning", "{voter}");
+    let backups = about("backups").expect("no backups");
+    assert_eq!(backups["severity"], "warning", "{backups}");
     assert!(
         about("state").is_none() && about("queue support").is_none(),
         "{found}"

@@ -188,6 +188,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
     check_clocks(&nodes, &mut found);
     secrets::check_secrets(&nodes, &mut found);
+    check_backups(&nodes, &mut found);
 
     let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
     let statuses = async || fetch_statuses(context, &reachable).await;
@@ -509,6 +510,19 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             "`meridian cluster status` shows why it is waiting; `meridian cluster members \
              promote` makes it a voter now",
         );
+    }
+}
+
+/// Reports a cluster that has no backup. One node that writes backups is enough.
+fn check_backups(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let is_formed = nodes.iter().any(|n| !n.status.cluster_uuid.is_empty());
+    if is_formed && nodes.iter().all(|n| n.diagnostics.backup_age.is_none()) {
+        found.push(DoctorFinding {
+            severity: Severity::Layout,
+            subject: "backups".to_owned(),
+            problem: "no checked node knows of a complete backup".to_owned(),
+            fix: "give the nodes --backup-to; see docs/operate/recovery.md#backups".to_owned(),
+        });
     }
 }
 

@@ -127,6 +127,21 @@ pub enum BackupStoreError {
         /// The cause.
         why: std::io::Error,
     },
+    /// A store on the node's own disk may not grow by the next backup.
+    #[error(
+        "{place} has no room for a backup of {} MB, because it may use only {} MB of the node's \
+         own disk: enlarge the disk, or give another --backup-to",
+        needed.div_ceil(1_000_000),
+        allowed / 1_000_000
+    )]
+    NoRoom {
+        /// The store.
+        place: String,
+        /// The bytes that the backup would add.
+        needed: u64,
+        /// The bytes that the store may hold.
+        allowed: u64,
+    },
     /// The caller stopped the work.
     #[error("the backup was stopped")]
     Stopped,

@@ -123,6 +123,42 @@ impl StoreFixture {
     }
 }
 
+#[tokio::test]
+async fn a_limited_store_gives_up_its_oldest_backups_but_not_the_newest() {
+    const BLOCK: u64 = 4_096;
+    let fixture = StoreFixture::new().await;
+    let list_hours = async || {
+        let backups = fixture.store.list().await.unwrap();
+        Vec::from_iter(backups.iter().map(|backup| backup.taken_ms() / HOUR_MS))
+    };
+    let make_room = async |job: &BackupJob, blocks_max: u64| {
+        let room = StoreRoom {
+            bytes_max: blocks_max * BLOCK,
+            free_bytes: 1 << 30,
+            floor_bytes: 0,
+        };
+        fixture.store.make_room(job, room, KEEP_MS).await
+    };
+    let manual = BackupJob {
+        kind: BackupKind::Manual,
+        ..job_at(HOUR_MS, &[])
+    };
+    fixture.write(&manual).await;
+    for hour in 2..=4 {
+        fixture.write(&job_at(hour * HOUR_MS, &[])).await;
+    }
+
+    // Each backup takes one block, and so does each part.
+    make_room(&job_at(5 * HOUR_MS, &[]), 5).await.unwrap();
+    assert_eq!(list_hours().await, [1, 2, 3, 4]);
+    let job = job_at(5 * HOUR_MS, &[attachment("a")]);
+    make_room(&job, 5).await.unwrap();
+    assert_eq!(list_hours().await, [1, 3, 4]);
+    let error = make_room(&job, 1).await.unwrap_err();
+    assert!(matches!(error, BackupStoreError::NoRoom { .. }), "{error}");
+    assert_eq!(list_hours().await, [1, 4]);
+}
+
 #[test]
 fn names_round_trip_and_never_leave_their_folder() {
     let id = BackupId {

@@ -38,10 +38,7 @@ pub(crate) fn select_obsolete(
     now_ms: i64,
     keep_ms: i64,
 ) -> Vec<&StoredBackup> {
-    let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
-    let newest_good = newest_complete.or(backups.last());
-    let mut spared = select_takeover_backups(backups, now_ms, keep_ms);
-    spared.extend(newest_good);
+    let spared = select_spared(backups, now_ms, keep_ms);
 
     let mut periods = BTreeSet::new();
     let mut obsolete = Vec::new();
@@ -59,6 +56,18 @@ pub(crate) fn select_obsolete(
         }
     }
     obsolete
+}
+
+/// Selects the backups that are never deleted, among a cluster's, which are sorted oldest first.
+pub(crate) fn select_spared(
+    backups: &[StoredBackup],
+    now_ms: i64,
+    keep_ms: i64,
+) -> Vec<&StoredBackup> {
+    let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
+    let mut spared = select_takeover_backups(backups, now_ms, keep_ms);
+    spared.extend(newest_complete.or(backups.last()));
+    spared
 }
 
 /// A change of the cluster that writes to a store, to one with a shorter log.
@@ -193,13 +202,19 @@ impl BackupStore {
         Some(probe.written_ms)
     }
 
-    async fn list_of_cluster(&self, cluster: &str) -> Result<Vec<StoredBackup>, BackupStoreError> {
+    pub(crate) async fn list_of_cluster(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<StoredBackup>, BackupStoreError> {
         let mut backups = self.list().await?;
         backups.retain(|b| b.id.as_ref().is_some_and(|id| id.cluster == cluster));
         Ok(backups)
     }
 
-    async fn delete_backups(&self, backups: &[&StoredBackup]) -> Result<(), BackupStoreError> {
+    pub(crate) async fn delete_backups(
+        &self,
+        backups: &[&StoredBackup],
+    ) -> Result<(), BackupStoreError> {
         for backup in backups {
             self.blobs.delete_blob(&backup.file.key).await?;
             self.blobs.delete_blob(&backup.manifest_name()).await?;

@@ -7,7 +7,6 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_blob_store::{BackupPart, JOURNAL_PART};
 use meridian_engine::replay::ReplayPoint;
-use meridian_environment::settings::NodeSettings;
 use meridian_maintenance::backup::journal::{build_file, list_credentials};
 use meridian_maintenance::backup::schedule::BackupSchedule;
 use meridian_maintenance::backup::source::{BackupSource, PreparedBackup};
@@ -43,7 +42,6 @@ pub(super) type PartStream = BoxStream<'static, Result<ReadBackupPartResponse, S
 pub struct BackupHandler {
     source: Arc<BackupSource>,
     schedule: Option<Arc<BackupSchedule>>,
-    has_tls: bool,
     /// Allows one backup at a time, because each needs disk space for the state.
     lock: Arc<tokio::sync::Mutex<()>>,
     /// Reading a part needs a ticket, so that no attachment leaves without an audit record.
@@ -52,15 +50,10 @@ pub struct BackupHandler {
 
 impl BackupHandler {
     /// Creates the handler.
-    pub fn new(
-        source: Arc<BackupSource>,
-        schedule: Option<Arc<BackupSchedule>>,
-        settings: &NodeSettings,
-    ) -> Self {
+    pub fn new(source: Arc<BackupSource>, schedule: Option<Arc<BackupSchedule>>) -> Self {
         Self {
             source,
             schedule,
-            has_tls: settings.cert.is_some(),
             lock: Arc::default(),
             tickets: Mutex::default(),
         }
@@ -69,7 +62,6 @@ impl BackupHandler {
     /// Collects the facts for `doctor`.
     pub(super) fn collect_facts(&self) -> BackupFacts {
         BackupFacts {
-            is_production: self.has_tls,
             schedule: self.schedule.as_ref().map(|s| s.report_status()),
         }
     }

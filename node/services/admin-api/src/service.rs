@@ -86,11 +86,7 @@ pub(super) fn install(
         public_url: context.public_url(),
         cached_configuration: Mutex::new(None),
         diagnostics_lock: Arc::default(),
-        backups: BackupHandler::new(
-            backups.source.clone(),
-            backups.schedule.clone(),
-            &context.settings,
-        ),
+        backups: BackupHandler::new(backups.source.clone(), backups.schedule.clone()),
     };
     let server = AdminServiceServer::new(handler);
     registry.add_service(server.max_encoding_message_size(ADMIN_BYTES_MAX));

@@ -42,8 +42,10 @@ const DISK_READING_KEPT: Duration = Duration::from_millis(100);
 /// The size of a disk and its free part, in bytes. Some network file systems report a size of 0.
 #[derive(Clone, Copy, Default)]
 pub struct DiskSpace {
-    size: u64,
-    free: u64,
+    /// The disk's size.
+    pub size: u64,
+    /// Its free part.
+    pub free: u64,
     /// The space that the database's next flush and snapshot need; 0 on other disks.
     working_room: u64,
 }
@@ -163,7 +165,20 @@ impl Driver {
         disk.size == 0 || disk.free.saturating_sub(bytes) >= self.find_reserve(disk.size)
     }
 
-    fn read_disk_space(&self) -> Result<DiskSpace, WriteError> {
+    /// Returns the free space above which a disk takes every kind of visitors' writes.
+    pub fn find_highest_floor(&self, disk: DiskSpace) -> u64 {
+        let highest = DiskFloor {
+            reserve_percent: 200,
+            working_rooms: 2,
+        };
+        highest.to_bytes(self.find_reserve(disk.size), disk)
+    }
+
+    /// Returns the space on the data directory's disk.
+    ///
+    /// # Errors
+    /// Fails before Raft has started.
+    pub fn read_disk_space(&self) -> Result<DiskSpace, WriteError> {
         let group = self.group()?;
         let read = || group.disk_stats().map(DiskSpace::from).unwrap_or_default();
         let disk = self.disk_reading.reuse_or_read(read);

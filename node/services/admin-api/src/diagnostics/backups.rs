@@ -15,8 +15,6 @@ const RUNBOOK: &str = "see docs/operate/runbooks/backup-overdue.md";
 /// The facts about a node's scheduled backups.
 #[derive(Clone, Debug, Default)]
 pub struct BackupFacts {
-    /// False for a node without TLS, which only this machine can reach.
-    pub is_production: bool,
     /// `None` without `--backup-to`.
     pub schedule: Option<ScheduleStatus>,
 }
@@ -31,13 +29,13 @@ impl BackupFacts {
 pub(super) fn check_backups(node: NodeId, facts: &BackupFacts, found: &mut Vec<Finding>) {
     let ids = vec![node.to_string()];
     let Some(schedule) = &facts.schedule else {
-        if facts.is_production {
-            let fix = "run `meridian backup keygen`, and set --backup-to and --backup-recipient";
-            let about = (Severity::Notice, "node");
-            add_findings(found, about, ids, "it makes no backups", fix);
-        }
         return;
     };
+    if schedule.shares_disk {
+        let problem = "its backups are on the disk of its data, and are lost with that disk";
+        let fix = "send them elsewhere, as with `meridian deploy --backup-to s3://BUCKET/PREFIX`";
+        add_findings(found, (Severity::Notice, "node"), ids.clone(), problem, fix);
+    }
 
     let mut problems = Vec::new();
     if let Some(failure) = schedule.failures.first() {
@@ -72,16 +70,16 @@ pub(super) fn check_backups(node: NodeId, facts: &BackupFacts, found: &mut Vec<F
 mod tests {
     use super::*;
 
-    fn list_problems(is_production: bool, age_minutes: Option<u64>) -> Vec<String> {
+    fn list_problems(age_minutes: Option<u64>) -> Vec<String> {
         let age = age_minutes.map(|minutes| Duration::from_secs(minutes * 60));
         let facts = BackupFacts {
-            is_production,
             schedule: age.map(|age| ScheduleStatus {
                 interval: Duration::from_secs(900),
                 newest_age: Some(age),
                 unprotected: age,
                 is_lossy: false,
                 failures: Vec::new(),
+                shares_disk: false,
             }),
         };
 
@@ -91,12 +89,11 @@ mod tests {
     }
 
     #[test]
-    fn reports_missing_and_overdue_backups() {
-        assert!(list_problems(false, None).is_empty());
-        assert_eq!(list_problems(true, None), ["it makes no backups"]);
-        assert!(list_problems(true, Some(60)).is_empty());
+    fn reports_overdue_backups() {
+        assert!(list_problems(None).is_empty());
+        assert!(list_problems(Some(60)).is_empty());
         assert_eq!(
-            list_problems(true, Some(61)),
+            list_problems(Some(61)),
             ["the newest complete backup in its store is 61 minutes old"]
         );
     }

@@ -6,6 +6,7 @@ mod compatibility;
 mod erasure;
 mod expired;
 pub mod journal;
+mod own_disk;
 mod pause;
 mod poison;
 pub(crate) mod rehearsal;

@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::own_disk;
 use super::source::BackupSource;
 
 const TICK: Duration = Duration::from_millis(500);
@@ -43,6 +44,8 @@ pub struct ScheduleStatus {
     pub is_lossy: bool,
     /// The current failures of this node.
     pub failures: Vec<String>,
+    /// True if the store is on the disk of this node's data.
+    pub shares_disk: bool,
 }
 
 #[derive(Default)]
@@ -50,6 +53,7 @@ struct ScheduleProgress {
     /// Cluster time of the newest complete backup.
     newest_ms: Option<UtcTime>,
     is_lossy: bool,
+    shares_disk: bool,
     /// The failure of the last attempt. A newer backup of any node ends it.
     backup_failure: Option<String>,
     store_failure: Option<String>,
@@ -131,6 +135,7 @@ impl BackupSchedule {
             unprotected: newest_age.unwrap_or_else(|| self.started.elapsed()),
             is_lossy: progress.is_lossy,
             failures: failures.into_iter().flatten().cloned().collect(),
+            shares_disk: progress.shares_disk,
         }
     }
 
@@ -321,8 +326,10 @@ impl BackupSchedule {
             })
         });
         let newest_ms = times.max().map(UtcTime::from_millis);
+        let shares_disk = own_disk::shares_disk(&self.store, &self.source);
 
         let mut progress = self.progress.lock();
+        progress.shares_disk = shares_disk;
         if newest_ms > progress.newest_ms {
             progress.backup_failure = None;
         }
@@ -380,6 +387,7 @@ impl BackupSchedule {
             state_bytes: prepared.state.length(),
             stop: stop.clone(),
         };
+        own_disk::make_room(&self.store, source, &job).await?;
         let written = self
             .store
             .write_backup(&job, state, async |part| source.open_part(part).await);
