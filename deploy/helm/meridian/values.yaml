@@ -51,6 +51,14 @@ ingress:
 
 # Extra environment variables: those of `meridian-node --help`, and OpenTelemetry's.
 # Example: OTEL_EXPORTER_OTLP_ENDPOINT: https://collector:4317
+#
+# The cluster has no backups until you name a store (docs/operate/recovery.md#backups). Run
+# `meridian backup keygen backup.key`, keep that file outside the cluster, and set:
+#   settings:
+#     MERIDIAN_BACKUP_TO: s3://BUCKET/PREFIX
+#     MERIDIAN_BACKUP_RECIPIENT: age1...    # the public key that the command prints
+#   # A secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+#   extraEnvFrom: [{secretRef: {name: meridian-s3}}]
 settings: {}
 
 # More variables, as in a container's `env`.

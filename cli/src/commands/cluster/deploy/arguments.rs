@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::error::{ArgumentError, DeployError, MissingOption};
-use super::node_env::{ACME, ATTACHMENTS, BACKUP_TO, PER_NODE, choose_default_store};
+use super::node_env::{
+    ACME, ATTACHMENTS, BACKUP_TO, LOCAL_BACKUPS, PER_NODE, choose_default_store,
+};
 use super::record::{DeploymentRecord, ServerRecord};
 
 /// The value of `--attachments` that turns them off.
@@ -51,7 +53,8 @@ pub struct DeployCommand {
     /// Store attachments in s3://BUCKET/PREFIX, or turn them off; one server can use its disk
     #[arg(long, value_name = "STORE|off", value_parser = parse_attachments)]
     attachments: Option<String>,
-    /// Write scheduled, encrypted backups to s3://BUCKET/PREFIX
+    /// Write scheduled, encrypted backups to s3://BUCKET/PREFIX; a new single server otherwise
+    /// keeps them on its disk
     #[arg(long, value_name = "STORE", value_parser = parse_store)]
     backup_to: Option<String>,
     /// Set a variable on every node; an empty value removes it; repeatable
@@ -222,6 +225,10 @@ impl DeployCommand {
         }
         if let Some(store) = &self.backup_to {
             settings.insert(BACKUP_TO.to_owned(), store.clone());
+        }
+        // No other node has a copy of a single server's data.
+        if !record.is_formed && record.servers.len() == 1 && !settings.contains_key(BACKUP_TO) {
+            settings.insert(BACKUP_TO.to_owned(), LOCAL_BACKUPS.to_owned());
         }
         if let Some(directory) = &self.acme_directory {
             settings.insert("MERIDIAN_ACME_DIRECTORY".to_owned(), directory.clone());

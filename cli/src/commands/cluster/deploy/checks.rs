@@ -52,6 +52,8 @@ pub struct ServerState {
     pub has_data: bool,
     /// True if the server's disk holds an attachment store.
     pub has_attachments: bool,
+    /// True if the server's disk holds the default backup store.
+    pub has_backups: bool,
     /// The deployment's id, followed by the digest of the files with which the node last started.
     pub stamp: String,
     /// The node's ports that have a listener, with its program.
@@ -82,6 +84,7 @@ impl ServerState {
             has_ipv6: facts.contains_key("ipv6"),
             has_data: facts.contains_key("data"),
             has_attachments: facts.contains_key("attachments"),
+            has_backups: facts.contains_key("backups"),
             stamp: read_fact(&facts, "stamp"),
             listeners: listeners.collect(),
             node_env: node_env.to_owned(),

@@ -13,6 +13,7 @@ fi
 [ ! -e /proc/net/if_inet6 ] || echo ipv6=yes
 [ -z "$(ls -A /var/lib/meridian/data 2>/dev/null)" ] || echo data=yes
 [ ! -d /var/lib/meridian/attachments ] || echo attachments=yes
+[ ! -d /var/lib/meridian/local-backups ] || echo backups=yes
 echo "stamp=$(cat /etc/meridian/deployed 2>/dev/null)"
 for port in "$@"; do
   ss -Hltnp "sport = :$port" 2>/dev/null | sed -n "1s/.*users:((\"\([^\"]*\)\".*/port_$port=\1/p" || true

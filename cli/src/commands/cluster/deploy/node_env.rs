@@ -15,6 +15,8 @@ pub const BACKUP_TO: &str = "MERIDIAN_BACKUP_TO";
 pub const PUBLIC_URL: &str = "MERIDIAN_PUBLIC_URL";
 /// The attachment store of a single server.
 pub const LOCAL_ATTACHMENTS: &str = "/var/lib/meridian/attachments";
+/// The backup store of a deployment that began as a single server, and names none.
+pub const LOCAL_BACKUPS: &str = "/var/lib/meridian/local-backups";
 /// The variables that `--set` rejects.
 pub const PER_NODE: [&str; 6] = [
     "MERIDIAN_NODE_ID",

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::checks::ServerState;
 use super::error::DeployError;
-use super::node_env::{ATTACHMENTS, collect_variables, merge_variables};
+use super::node_env::{ATTACHMENTS, BACKUP_TO, LOCAL_BACKUPS, collect_variables, merge_variables};
 use super::package::{DebianPackage, INSTALL};
 use super::record::{Deployment, ServerRecord};
 use super::ssh::RemoteScript;
@@ -25,6 +25,10 @@ use crate::output::{Output, pluralize};
 const CONFIGURE: RemoteScript = RemoteScript {
     action: "start the node with these settings",
     text: include_str!("configure.sh"),
+};
+const DELETE_BACKUPS: RemoteScript = RemoteScript {
+    action: "delete the local backups",
+    text: r#"rm -r "$1""#,
 };
 const JOIN_TOKEN_MS: u64 = 3_600_000;
 
@@ -165,7 +169,35 @@ impl<'a> Rollout<'a> {
         let all: Vec<_> = (0..self.states.len()).collect();
         self.wait_for_votes(&all).await?;
         self.update_voters(&all).await?;
-        self.wait_healthy(&all).await
+        self.wait_healthy(&all).await?;
+        self.delete_replaced_backups().await
+    }
+
+    /// Deletes the backups on the servers' disks once a bucket has one. No node would expire them,
+    /// so they would keep erased chats forever.
+    async fn delete_replaced_backups(&self) -> Result<(), CliError> {
+        let store = self.deployment.record.find_setting(BACKUP_TO);
+        for (index, state) in self.states.iter().enumerate() {
+            if !state.has_backups || store == Some(LOCAL_BACKUPS) {
+                continue;
+            }
+
+            let has_bucket = store.is_some_and(|store| store.starts_with("s3://"));
+            let step = if !has_bucket {
+                format!("the backups in {LOCAL_BACKUPS} no longer expire; delete them yourself")
+            } else if waits::wait_for_backup(&self.connect(&[index])?).await {
+                state
+                    .ssh
+                    .run(&DELETE_BACKUPS, &[LOCAL_BACKUPS], b"")
+                    .await?;
+                "deleted the local backups, because the bucket has one now".to_owned()
+            } else {
+                "the bucket has no backup yet; run this again later, to delete the local ones"
+                    .to_owned()
+            };
+            self.print_step(index, &step);
+        }
+        Ok(())
     }
 
     async fn form_cluster(&mut self) -> Result<(), CliError> {

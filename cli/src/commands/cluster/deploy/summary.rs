@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use super::node_env::{BACKUP_TO, PUBLIC_URL};
+use super::node_env::{BACKUP_TO, LOCAL_BACKUPS, PUBLIC_URL};
 use super::record::{Deployment, DeploymentRecord, format_endpoints};
 use super::team::{DeskAccess, LINK_MINUTES};
 use crate::snippet::format_snippet;
@@ -110,7 +110,15 @@ impl DeploySummary {
         }
 
         let directory = &self.directory;
-        let _ = match &self.backups {
+        let _ = match self.backups.as_deref() {
+            Some(LOCAL_BACKUPS) => writeln!(
+                text,
+                "Backups go to {LOCAL_BACKUPS}, and are lost with the server's disk.\n\
+                 Send them elsewhere with:\n  \
+                 meridian deploy --backup-to s3://BUCKET/PREFIX\n\
+                 Keep a safe copy of {directory}:\n\
+                 it has the CA, and the only key that opens the backups."
+            ),
             Some(store) => writeln!(
                 text,
                 "Backups go to {store}. Keep a safe copy of {directory}:\n\

@@ -133,6 +133,31 @@ fn a_new_address_does_not_make_a_public_cluster_private() {
 }
 
 #[test]
+fn only_a_new_single_server_gets_local_backups() {
+    let find_store = |record: &DeploymentRecord| {
+        let store = record.find_setting("MERIDIAN_BACKUP_TO");
+        store.unwrap_or_default().to_owned()
+    };
+    for (line, store) in [
+        ("a.example", "/var/lib/meridian/local-backups"),
+        ("a.example --backup-to s3://a/b", "s3://a/b"),
+        ("a.example --set MERIDIAN_BACKUP_TO=", ""),
+        ("a.example b.example c.example", ""),
+    ] {
+        let mut record = record_of(line);
+        run_line(&mut record, "").unwrap();
+        assert_eq!(find_store(&record), store, "{line}");
+    }
+
+    let mut existing = DeploymentRecord {
+        is_formed: true,
+        ..DeploymentRecord::default()
+    };
+    run_line(&mut existing, "a.example").unwrap();
+    assert_eq!(find_store(&existing), "");
+}
+
+#[test]
 fn growing_keeps_the_first_server_and_the_options() {
     let mut record = record_of(SINGLE);
     record.servers[0].node_id = 1;

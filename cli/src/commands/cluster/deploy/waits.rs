@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+
 use super::error::DeployError;
 use super::record::{DeploymentRecord, ServerRecord, format_endpoints};
 use super::ssh::{RemoteScript, SshTarget};
@@ -46,6 +49,19 @@ pub async fn wait_for_health(mut context: Context) -> Result<(), CliError> {
 
     let waited = poll_until_ok(SETTLE_TIMEOUT, async || check_health(&context).await).await;
     waited.map_err(|why| to_timeout("a healthy cluster", &why).into())
+}
+
+/// Waits until the node's store has a complete backup. Returns false if that takes too long.
+pub async fn wait_for_backup(context: &Context) -> bool {
+    let check = async || {
+        let request = api::DiagnoseRequest {};
+        let response = context.cluster.call(request, AdminServiceClient::diagnose);
+        match response.await?.value.backup_age {
+            Some(_) => Ok(()),
+            None => Err(CliError::Failed("there is no backup yet".to_owned())),
+        }
+    };
+    poll_until_ok(SETTLE_TIMEOUT, check).await.is_ok()
 }
 
 /// Waits until the log is open under `rules`, and the context's sound nodes are ready.
