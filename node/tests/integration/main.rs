@@ -15,6 +15,7 @@ mod backup;
 mod books;
 mod bot_calls;
 mod clients;
+mod damage;
 mod dashboards;
 mod data_directory;
 mod files;

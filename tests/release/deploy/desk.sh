@@ -8,6 +8,7 @@ docs=/meridian/docs
 . /meridian/tests/release/deploy/pages.sh
 
 INTERNET=10.0.0.53
+LOCAL_BACKUPS=/var/lib/meridian/local-backups
 DEPLOYMENT=~/.config/meridian/deployments/production
 export USER=ana MERIDIAN_ACME_DIRECTORY=https://$INTERNET:14000/dir
 export AWS_ACCESS_KEY_ID=operator AWS_SECRET_ACCESS_KEY=s3-secret AWS_ENDPOINT_URL=http://$INTERNET:8333
@@ -88,6 +89,12 @@ assert_keys_stay_here() { # MACHINE...
 wait_for_scheduled_backup() {
   timeout 120 bash -c 'until meridian backup list s3://acme-chat/backups --quiet | grep -q .; do sleep 1; done' ||
     fail "no scheduled backup arrived"
+}
+
+# Waits until the first server's disk has a backup that was written after that time.
+wait_for_local_backup() { # UNIX_SECONDS
+  ssh root@10.0.0.1 "timeout 120 bash -c 'until find $LOCAL_BACKUPS -name \*.backup -newermt @$1 | grep -q .; do sleep 1; done'" ||
+    fail "no local backup arrived"
 }
 
 # Starts chats continuously. The cluster must accept every one, unless all nodes restart together.
@@ -226,6 +233,7 @@ test_single() {
   [ -z "$(ls "$DEPLOYMENT")" ] && ssh root@10.0.0.1 '! command -v meridian' || fail "a failed check changed something"
 
   run_deploy start/quickstart "One server"
+  wait_for_local_backup 0
   answer_in_browser
   outside findAccess "$(base64 -w 0 printed)"
   outside attachFile
@@ -250,6 +258,7 @@ test_single() {
 
   run_page start/quickstart Backups
   wait_for_scheduled_backup
+  ssh root@10.0.0.1 "[ ! -e $LOCAL_BACKUPS ]" || fail "the local backups stayed"
   test_single_upgrade
 
   ssh root@10.0.0.2 ip route add prohibit 10.0.0.3
@@ -266,6 +275,60 @@ test_single() {
 
   close_chats
   outside answerVisitor
+}
+
+# One server with local backups is damaged twice, and then grows to three.
+test_damage() {
+  local n early late runbook=operate/runbooks/damaged-disk
+  local start=(meridian chats start --queue support --language en --quiet)
+  local crash='systemctl kill -s KILL meridian-node; systemctl stop meridian-node; cd /var/lib/meridian/data/db'
+  outside setDns chat.example.com 10.0.0.1
+  outside setDns us.chat.example.com 10.0.0.2
+  outside setDns ap.chat.example.com 10.0.0.3
+
+  run_page start/quickstart Install
+  run_deploy start/quickstart "One server"
+  wait_for_local_backup 0
+  ssh root@10.0.0.1 "head -qn 1 $LOCAL_BACKUPS/*.backup" | grep -F age-encryption.org || fail "the backup is not encrypted"
+  meridian doctor | grep -F "are lost with that disk" || fail "doctor does not say where the backups are"
+  meridian deploy --set MERIDIAN_BACKUP_INTERVAL_SECONDS=3
+  answer_in_browser
+  outside attachFile
+  outside closeBrowser
+  early="$(meridian chats list --fresh --quiet)"
+
+  # The log loses the last chat.
+  n="$(ssh root@10.0.0.1 'stat -c %s /var/lib/meridian/data/db/*.log')"
+  late="$("${start[@]}")"
+  ssh root@10.0.0.1 "$crash; truncate -s $n *.log"
+  assert_rejected --accept-loss meridian deploy
+  run_page $runbook "Recover the readable part" | tee summary
+  grep -q "the readable data ends at .* The newest backup is $LOCAL_BACKUPS/" summary || fail "the recovery did not name its loss"
+  run_page $runbook Finish
+  meridian chats show "$early" >/dev/null || fail "the recovery lost a chat before the damage"
+  assert_rejected "$late" meridian chats show "$late"
+
+  # Nothing is readable, and the attachments are gone too.
+  late="$("${start[@]}")"
+  wait_for_local_backup $(($(date +%s) + 3))
+  ssh root@10.0.0.1 "$crash; truncate -s 100 MANIFEST-*; rm -r ../../attachments"
+  assert_rejected "The newest backup is $LOCAL_BACKUPS/" eval "$(commands $runbook "Recover the readable part")"
+  typed+=("$(commands $runbook "Recover the readable part")")
+  run_page $runbook "Restore the newest backup"
+  run_page $runbook Finish
+  meridian chats show "$late" >/dev/null || fail "the backup lost a chat"
+  ssh root@10.0.0.1 "ls /var/lib/meridian/attachments/chats/$early/*" || fail "the backup lost a file"
+  assert_page_covered $runbook
+
+  run_deploy start/quickstart "Grow to three"
+  meridian chats show "$late" >/dev/null || fail "growing lost a chat"
+  ssh root@10.0.0.3 "timeout 120 bash -c 'until ls $LOCAL_BACKUPS/*.backup; do sleep 1; done'" || fail "a new server writes no backups"
+  assert_keys_stay_here 1 2 3
+  run_page start/quickstart Backups
+  wait_for_scheduled_backup
+  for n in 1 2 3; do
+    ssh "root@10.0.0.$n" "[ ! -e $LOCAL_BACKUPS ]" || fail "the local backups stayed on machine $n"
+  done
 }
 
 # Three regions, and all runbooks.

@@ -4,8 +4,8 @@
 # the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
 # MERIDIAN_NEXT_BIN, which have ../upgrade/next.patch, or else to the same ones. Needs root.
 # SUITE names a newer Debian for the machines, such as trixie.
-# The scenarios are regions, single, containers, routing and manual. By default all run, two at a
-# time. One more runs only by name: last-release starts with that release's package, from
+# The scenarios are regions, single, damage, containers, routing and manual. By default all run, two
+# at a time. One more runs only by name: last-release starts with that release's package, from
 # MERIDIAN_OLD_BIN or a new build.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/common.sh"
@@ -94,7 +94,7 @@ run_scenario() { # SCENARIO
 # A scenario mostly waits for its machines. The longest come first, so that both lanes end together.
 export -f run_scenario
 export clean dir
-xargs -n 1 -P 2 bash -c 'run_scenario "$1"' scenario <<<"${*:-regions single containers routing manual}" || {
+xargs -n 1 -P 2 bash -c 'run_scenario "$1"' scenario <<<"${*:-regions single damage containers routing manual}" || {
   trap - EXIT
   echo "test-deploy: failed; the machine logs are in $dir" >&2
   exit 1
