@@ -43,6 +43,11 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
     ("docs/operate/runbooks/upgrade.md", "", "make test-deploy"),
     ("docs/operate/runbooks/disaster.md", "", "make test-deploy"),
     (
+        "docs/operate/runbooks/damaged-disk.md",
+        "",
+        "make test-deploy",
+    ),
+    (
         "docs/operate/runbooks/maintenance.md",
         "",
         "make test-deploy",
