@@ -9,6 +9,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::runtimes::{TIMEOUT, form_cluster, start_node};
+use crate::support::wait_until;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_follows_readiness_service_by_service() {
@@ -54,5 +55,25 @@ async fn health_follows_readiness_service_by_service() {
     // Simulate a Raft shutdown or an isolated node.
     node.driver().lifecycle().set_not_ready();
     assert_eq!(next().await, ServingStatus::NotServing);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leaders_answer_overrules_a_false_removal() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_node(1, dir.path(), &Handle::current()).await;
+    form_cluster(std::slice::from_ref(&node)).await;
+    let driver = node.driver().clone();
+    let group = driver.group().expect("a group");
+
+    group.save_removal_mark(true).await.expect("saved");
+    driver.lifecycle().set_removed(true);
+
+    wait_until(
+        "the node serves again, and has cleared its mark",
+        async || driver.lifecycle().is_ready() && !group.read_removal_mark().expect("a mark"),
+    )
+    .await;
+    drop(driver);
     node.stop().await;
 }

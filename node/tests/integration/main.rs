@@ -33,6 +33,7 @@ mod pages;
 mod poison;
 mod rebuild;
 mod references;
+mod removal;
 mod replay;
 mod reports;
 mod scenarios;

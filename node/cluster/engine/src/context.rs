@@ -115,6 +115,8 @@ impl NodeContext {
             }
             let is_superseded = group.find_successor().is_some();
             self.driver.lifecycle().set_superseded(is_superseded);
+            let is_removed = group.read_removal_mark()?;
+            self.driver.lifecycle().set_removed(is_removed);
             if let Some(tls) = &self.tls {
                 self.driver.attach_challenges(tls.challenges());
             }

@@ -8,6 +8,7 @@ mod members;
 mod outdated;
 mod propose;
 mod rebuild;
+mod removal;
 mod snapshot;
 mod start;
 mod stores;

@@ -39,6 +39,8 @@ pub enum MetaKey {
     UnconfirmedEntry,
     /// The clusters that have replaced this one.
     Successors,
+    /// True if the node has learned of its own removal from the cluster.
+    Removed,
     /// The end of the leader's log when it ordered a rebuild.
     RebuildOrder,
     /// The leader's position when it agreed to replace data that needs other rules.
@@ -71,6 +73,7 @@ impl MetaKey {
             Self::UniqueWrites => "unique-writes",
             Self::UnconfirmedEntry => "unconfirmed-entry",
             Self::Successors => "successors",
+            Self::Removed => "removed",
             Self::RebuildOrder => "rebuild-order",
             Self::Outdated => "outdated",
             Self::VoteFloor => "vote-floor",

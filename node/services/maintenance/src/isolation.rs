@@ -1,4 +1,4 @@
-//! Detects that this node cannot reach a leader with a majority, or lags behind it.
+//! Detects that this node cannot reach a leader with a majority, lags behind it, or was removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,6 +71,7 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
         let left = due.map_or(interval, |due| due.saturating_duration_since(probed_at));
         let probe_timeout = left.clamp(interval, isolated_after / 2);
         let confirmed = timeout(probe_timeout, driver.confirm_leader()).await;
+        track_removal(&driver, matches!(confirmed, Ok(Some(_)))).await;
         // The index of the last command would omit a new leader's blank entry.
         let applied = driver
             .group()
@@ -112,6 +113,24 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
         } else if !is_unfit && std::mem::take(&mut clients_evicted) {
             lifecycle.set_ready();
         }
+    }
+}
+
+/// Marks this node as removed if that is reported, and no leader answers it.
+///
+/// A leader never answers a removed node. Its answer therefore overrules a report and clears the
+/// mark, so that one false member cannot retire the others.
+async fn track_removal(driver: &Driver, has_leader_answered: bool) {
+    let Ok(group) = driver.group() else { return };
+    let was_removed = driver.lifecycle().is_removed();
+    let is_removed = !has_leader_answered && (was_removed || group.is_removal_reported());
+    if is_removed == was_removed {
+        return;
+    }
+
+    driver.lifecycle().set_removed(is_removed);
+    if let Err(error) = group.save_removal_mark(is_removed).await {
+        tracing::error!(%error, is_removed, "this node's removal is not recorded on disk");
     }
 }
 

@@ -182,6 +182,11 @@ impl PageServer {
     }
 
     async fn route_request(&self, request: Request) -> Result<Response, Status> {
+        // Sign-ins and sessions rest on the state too, and do not pass the checks of a call.
+        if self.driver.lifecycle().is_removed() {
+            return Err(WriteError::Removed.into());
+        }
+
         let uri = request.uri().clone();
         let (path, headers) = (uri.path(), request.headers());
         let missing = || not_found("path", "page", path);

@@ -382,6 +382,14 @@ pub(super) fn is_about_nodes(path: &str) -> bool {
     }
 }
 
+/// Returns true if this method only reports the node's condition, or describes the API.
+pub(super) fn is_status(path: &str) -> bool {
+    match path.strip_prefix("/livechat.v1.AdminService/") {
+        Some(method) => matches!(method, "Diagnose" | "GetClusterStatus"),
+        None => path.starts_with("/grpc."),
+    }
+}
+
 /// Returns true if this method responds with a stream.
 pub(crate) fn is_stream(path: &str) -> bool {
     let method = path.rsplit('/').next().unwrap_or_default();

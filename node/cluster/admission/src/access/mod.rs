@@ -43,7 +43,7 @@ use meridian_tls::Identity;
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request, header};
 
-use self::methods::{AccessRule, AccessRules, is_about_nodes, is_public, is_reflection};
+use self::methods::{AccessRule, AccessRules, is_about_nodes, is_public, is_reflection, is_status};
 use self::oidc::{OidcError, OidcProvider};
 use self::visitor_calls::VisitorCallLimits;
 use self::widget::{VisitorAccess, WidgetVisit};
@@ -368,6 +368,9 @@ impl AccessControl {
         self.check_certificate(request)?;
 
         let path = request.uri().path();
+        if self.driver.lifecycle().is_removed() && !is_status(path) {
+            return Err(WriteError::Removed.into());
+        }
         // Diagnostics and cluster administration go on, so that an operator can rebuild the node.
         if self.driver.lifecycle().is_diverged() && !is_about_nodes(path) {
             return Err(WriteError::Diverged.into());

@@ -3,7 +3,8 @@
 //!
 //! A desk's stream also ends when its session expires or is idle.
 //! A widget's stream also ends when the website's token or the link expires. All clients' streams
-//! end when the node's state differs from the majority's, or another cluster replaces its cluster.
+//! end when the node is removed, its state differs from the majority's, or another cluster replaces
+//! its cluster.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::{HeaderMap, Request, header};
 
 use super::certificates::{certificate_revoked, is_revoked};
-use super::methods::{is_about_nodes, is_stream};
+use super::methods::{is_about_nodes, is_status, is_stream};
 use super::widget::WidgetVisit;
 use super::{Principal, parse_bearer};
 
@@ -47,6 +48,7 @@ pub(crate) struct StreamGuard {
     proof: Option<StreamProof>,
     /// The certificate of the stream's connection, if it has one.
     certificate: Option<Arc<Identity>>,
+    ends_on_removal: bool,
     ends_on_divergence: bool,
     /// False for an operator's stream that a superseded node has admitted.
     ends_on_succession: bool,
@@ -81,6 +83,7 @@ impl StreamGuard {
             driver: driver.clone(),
             proof: StreamProof::from_request(driver, request),
             certificate: request.extensions().get::<Arc<Identity>>().cloned(),
+            ends_on_removal: !is_status(path),
             ends_on_divergence: !is_about_nodes(path),
             ends_on_succession: !is_about_nodes(path) && !driver.lifecycle().is_superseded(),
         })
@@ -94,6 +97,9 @@ impl StreamGuard {
     async fn wait_end(self) -> Status {
         tokio::select! {
             biased;
+            () = self.driver.lifecycle().wait_removed(), if self.ends_on_removal => {
+                WriteError::Removed.into()
+            }
             () = self.driver.lifecycle().wait_diverged(), if self.ends_on_divergence => {
                 WriteError::Diverged.into()
             }

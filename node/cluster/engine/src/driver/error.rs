@@ -60,6 +60,9 @@ pub enum WriteError {
     /// A recovery or a restore has replaced this node's cluster.
     #[error("another cluster has replaced this node's cluster; use a node of that one")]
     Superseded,
+    /// This node is no longer a member of its cluster.
+    #[error("this node was removed from the cluster: use another node, and stop this one")]
+    Removed,
     /// The write is committed, but this replica did not apply it in time.
     #[error("{}", ReplicaError::Lagging)]
     Lagging,
@@ -108,7 +111,8 @@ impl From<WriteError> for Status {
             WriteError::Stopping
             | WriteError::Drained
             | WriteError::Diverged
-            | WriteError::Superseded => StatusReason::Stopping,
+            | WriteError::Superseded
+            | WriteError::Removed => StatusReason::Stopping,
             WriteError::Lagging => StatusReason::ReplicaLags,
             WriteError::NotYet(_) => StatusReason::Lagging,
             WriteError::ChangeRejected(reason) => return conflict(reason),

@@ -17,6 +17,7 @@ pub struct Lifecycle {
     lagging_since: Mutex<Option<Instant>>,
     diverged: watch::Sender<bool>,
     superseded: watch::Sender<bool>,
+    removed: watch::Sender<bool>,
     is_fit: AtomicBool,
     is_shutting_down: AtomicBool,
     is_certificate_expired: AtomicBool,
@@ -124,9 +125,29 @@ impl Lifecycle {
         drop(superseded.wait_for(|now| *now == wanted).await);
     }
 
-    /// Returns true if this node has diverged or is superseded. Only an operator can undo either.
+    /// Returns true if this node knows that it was removed from its cluster. It gets no more
+    /// changes, so it cannot tell which credentials still hold, and serves only its status.
+    pub fn is_removed(&self) -> bool {
+        *self.removed.borrow()
+    }
+
+    /// Marks this node as removed, or clears the mark. A removed node is not ready.
+    pub fn set_removed(&self, is_removed: bool) {
+        let update = |known: &mut bool| std::mem::replace(known, is_removed) != is_removed;
+        if self.removed.send_if_modified(update) {
+            self.update_readiness();
+        }
+    }
+
+    /// Waits until this node knows that it was removed.
+    pub async fn wait_removed(&self) {
+        let mut removed = self.removed.subscribe();
+        drop(removed.wait_for(|removed| *removed).await);
+    }
+
+    /// Returns true if this node has diverged, is superseded or was removed.
     pub fn is_retired(&self) -> bool {
-        self.is_diverged() || self.is_superseded()
+        self.is_diverged() || self.is_superseded() || self.is_removed()
     }
 
     /// Returns the time of the last contact with a leader, if this node is isolated. Its state may

@@ -6,7 +6,7 @@ use meridian_raft::{OUTAGE_AFTER, RaftGroup, RaftStatus, ReplicaFault};
 use meridian_time::UtcTime;
 use tokio::sync::watch;
 
-use super::Driver;
+use super::{Driver, WriteError};
 
 impl Driver {
     /// Returns true if this node serves clients. Every report to operators uses this definition.
@@ -166,11 +166,10 @@ impl Driver {
         ))
     }
 
-    /// Names the next steps, if the other nodes say that this one was removed.
+    /// Names the next steps, if this node was removed.
     pub(super) fn removal_reason(&self) -> Option<String> {
-        let reason = "this node was removed from the cluster: use another node, and stop this one";
-        let is_removed = self.group().ok()?.is_removal_reported();
-        is_removed.then(|| reason.to_owned())
+        let is_removed = self.lifecycle.is_removed();
+        is_removed.then(|| WriteError::Removed.to_string())
     }
 
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.

@@ -118,12 +118,6 @@ impl RaftGroup {
         Ok(())
     }
 
-    /// Returns true if a member says that this node was removed. The leader stops replicating to a
-    /// removed node, so its own log may never tell it.
-    pub fn is_removal_reported(&self) -> bool {
-        self.peers.is_removal_reported()
-    }
-
     /// Promotes a learner that has nearly caught up.
     ///
     /// # Errors
