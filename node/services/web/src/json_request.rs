@@ -8,11 +8,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use http_body::Frame;
+use meridian_admission::ingress::lists::check_json_lists;
 use meridian_identity::credentials::tokens;
 use meridian_rpc::protocol::{is_json, request_bytes_max};
 use meridian_rpc::status::invalid;
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{DynamicMessage, MethodDescriptor};
 use serde_path_to_error::{Deserializer, Track};
 use tonic::Status;
 use tonic::body::Body;
@@ -132,7 +133,7 @@ pub fn transcode_request(mut request: Request<Body>) -> Request<Body> {
             json,
             buffer: Vec::new(),
             bytes_max,
-            input: Some(method.input()),
+            method: Some(method),
         })
     })
 }
@@ -142,8 +143,8 @@ struct JsonToGrpcBody {
     json: Body,
     buffer: Vec<u8>,
     bytes_max: usize,
-    /// The message type. `None` after the conversion.
-    input: Option<MessageDescriptor>,
+    /// The called method. `None` after the conversion.
+    method: Option<MethodDescriptor>,
 }
 
 impl http_body::Body for JsonToGrpcBody {
@@ -154,7 +155,7 @@ impl http_body::Body for JsonToGrpcBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if self.input.is_none() {
+        if self.method.is_none() {
             return Poll::Ready(None);
         }
         while let Some(frame) = ready!(Pin::new(&mut self.json).poll_frame(cx)).transpose()? {
@@ -166,16 +167,22 @@ impl http_body::Body for JsonToGrpcBody {
             self.buffer.extend_from_slice(&chunk);
         }
         let read = std::mem::take(&mut self.buffer);
-        let message = self.input.take().map(|input| parse_message(&read, input));
+        let message = self
+            .method
+            .take()
+            .map(|method| parse_message(&read, &method));
         Poll::Ready(message.map(|message| Ok(Frame::data(encode_frame(&message?)))))
     }
 }
 
-/// Parses a JSON message. Empty input gives the default message.
-fn parse_message(json: &[u8], input: MessageDescriptor) -> Result<DynamicMessage, Status> {
+/// Parses a method's request from JSON. Empty input gives the default message.
+fn parse_message(json: &[u8], method: &MethodDescriptor) -> Result<DynamicMessage, Status> {
+    let input = method.input();
     if json.is_empty() {
         return Ok(DynamicMessage::new(input));
     }
+    check_json_lists(method.parent_service().full_name(), method.name(), json)?;
+
     let (mut text, mut track) = (serde_json::Deserializer::from_slice(json), Track::new());
     let read = DynamicMessage::deserialize(input, Deserializer::new(&mut text, &mut track));
     read.and_then(|read| text.end().map(|()| read))

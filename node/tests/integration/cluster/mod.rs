@@ -83,9 +83,18 @@ impl Process {
 
     /// Returns the resident memory in KiB.
     pub fn memory_kib(&self) -> u64 {
+        self.read_status_kib("VmRSS:")
+    }
+
+    /// Returns the largest resident memory since the start, in KiB.
+    pub fn peak_memory_kib(&self) -> u64 {
+        self.read_status_kib("VmHWM:")
+    }
+
+    fn read_status_kib(&self, label: &str) -> u64 {
         let path = format!("/proc/{}/status", self.child.pid());
         let status = std::fs::read_to_string(path).expect("a process that runs");
-        let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"));
+        let line = status.lines().find_map(|l| l.strip_prefix(label));
         let kib = line.and_then(|l| l.split_whitespace().next());
         kib.and_then(|kib| kib.parse().ok()).expect("a number")
     }

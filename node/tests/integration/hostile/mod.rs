@@ -2,6 +2,7 @@
 //! stay bounded, and other clients must be unaffected.
 
 mod flood;
+mod lists;
 mod overload;
 mod public;
 mod strangers;

@@ -1,132 +1,72 @@
-//! Enforces the schema's bounds on the lists and maps of requests, before they are decoded.
+//! Enforces the bounds on the lists and maps of requests, before they are decoded.
 //!
 //! An empty entry takes two bytes on the wire, and may take hundreds in memory or in a response.
+//! Every call passes [`limit_lists`] as protobuf, whatever its protocol. JSON must be built before
+//! it becomes protobuf, so [`check_json_lists`] first counts its text by the same rules.
+
+mod json;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 
 use http_body::Frame;
-use meridian_rpc::protocol::request_bytes_max;
-use meridian_rpc::status::invalid;
-use meridian_schema::{Setting, descriptor_pool, list_settings};
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::Request;
 
+pub use self::json::check_json_lists;
+use self::rules::{EntryCounter, FieldRule, METHODS, MethodRules};
 use super::receive::PREFIX_BYTES;
 
-/// The method whose lists the routing core checks, so that its errors name the object. Only
-/// operators may call it.
-const APPLY: &str = "/livechat.v1.AdminService/ApplyConfiguration";
-
-/// Maximum entries of a list without a bound of its own. Only the configuration has such lists.
-const ENTRIES_MAX: u32 = 1_000;
-
-/// The rules of each method whose request has lists, by path.
-static METHODS: LazyLock<BTreeMap<String, MethodRules>> = LazyLock::new(build_method_rules);
-
-struct MethodRules {
-    bytes_max: usize,
-    fields: Vec<FieldRule>,
-}
-
-/// A list, or a message that contains one.
-struct FieldRule {
-    setting: &'static Setting,
-    /// The names from the request down to this field, joined by dots.
-    path: String,
-    children: Vec<FieldRule>,
-}
-
-fn build_method_rules() -> BTreeMap<String, MethodRules> {
-    let mut methods = BTreeMap::new();
-
-    for service in descriptor_pool().services() {
-        for method in service.methods() {
-            let path = format!("/{}/{}", service.full_name(), method.name());
-            let fields = build_field_rules(list_settings(&method.input()), "");
-            if path != APPLY && !fields.is_empty() {
-                let bytes_max = request_bytes_max(service.full_name());
-                methods.insert(path, MethodRules { bytes_max, fields });
-            }
-        }
-    }
-    methods
-}
-
-fn build_field_rules(settings: &'static [Setting], prefix: &str) -> Vec<FieldRule> {
-    let rules = settings.iter().map(|setting| FieldRule {
-        setting,
-        path: format!("{prefix}{}", setting.name),
-        children: build_field_rules(setting.children(), &format!("{prefix}{}.", setting.name)),
-    });
-
-    rules
-        .filter(|rule| rule.is_repeated() || !rule.children.is_empty())
-        .collect()
-}
-
-impl FieldRule {
-    fn is_repeated(&self) -> bool {
-        self.setting.field.is_list() || self.setting.field.is_map()
-    }
-
-    fn entries_max(&self) -> u32 {
-        self.setting.entries.map_or(ENTRIES_MAX, |(_, max)| max)
-    }
-
-    /// Counts the entries in one occurrence of the field. A packed one holds many varints.
-    fn count_entries(&self, content: &[u8]) -> u32 {
-        if !self.setting.field.is_packed() {
-            return 1;
-        }
-
-        let last_bytes = content.iter().filter(|byte| **byte < 0x80);
-        last_bytes.count().max(1) as u32
-    }
-}
-
-/// Counts the entries of an encoded message. Leaves malformed input to the decoder.
+/// Counts the entries of an encoded message. `lengths` has those of its lists so far.
 fn check_message<'a>(
     rules: &'a [FieldRule],
     mut message: &[u8],
-    counts: &mut BTreeMap<&'a str, u32>,
+    lengths: &mut BTreeMap<&'a str, usize>,
+    counter: &mut EntryCounter,
 ) -> Result<(), Status> {
-    while let Some((number, content)) = read_field(&mut message) {
-        let Some(rule) = rules.iter().find(|r| r.setting.field.number() == number) else {
+    while !message.is_empty() {
+        // The decoder builds a field that overruns its message before it notices, so malformed
+        // input must stop here. It gets the decoder's code.
+        let (number, content) = read_field(&mut message)
+            .ok_or_else(|| Status::internal("failed to decode Protobuf message"))?;
+        let Some(rule) = rules.iter().find(|rule| rule.number == number) else {
             continue;
         };
-        if !rule.is_repeated() {
+        if !rule.is_repeated {
             // A decoder joins the lists of a message that occurs twice.
-            check_message(&rule.children, content, counts)?;
+            check_message(&rule.children, content, lengths, counter)?;
             continue;
         }
 
-        let count = counts.entry(&rule.path).or_default();
-        *count += rule.count_entries(content);
-        let max = rule.entries_max();
-        if *count > max {
-            let problem = format!("has too many entries; give at most {max}");
-            return Err(invalid(&rule.path, &problem));
-        }
+        let length = lengths.entry(&rule.path).or_default();
+        counter.add_entries(rule, length, count_entries(rule, content))?;
 
         if !rule.children.is_empty() {
-            check_message(&rule.children, content, &mut BTreeMap::new())?;
+            counter.positions.push(*length - 1);
+            check_message(&rule.children, content, &mut BTreeMap::new(), counter)?;
+            counter.positions.pop();
         }
     }
     Ok(())
 }
 
-/// Takes the next field. Returns its number, and its content if that has a length prefix.
-fn read_field<'a>(message: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
-    if message.is_empty() {
-        return None;
+/// Counts the entries in one occurrence of a field. A packed one holds many varints.
+fn count_entries(rule: &FieldRule, content: &[u8]) -> usize {
+    if !rule.is_packed {
+        return 1;
     }
 
+    let last_bytes = content.iter().filter(|byte| **byte < 0x80);
+    last_bytes.count().max(1)
+}
+
+/// Takes the next field. Returns its number, and its content if that has a length prefix.
+fn read_field<'a>(message: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
     let (number, wire_type) = decode_key(message).ok()?;
     if wire_type != WireType::LengthDelimited {
         skip_field(wire_type, number, message, DecodeContext::default()).ok()?;
@@ -170,7 +110,8 @@ impl CheckedBody {
         }
 
         let message = self.received.get(PREFIX_BYTES..PREFIX_BYTES + length)?;
-        if let Err(status) = check_message(&self.rules.fields, message, &mut BTreeMap::new()) {
+        let (lengths, counter) = (&mut BTreeMap::new(), &mut EntryCounter::default());
+        if let Err(status) = check_message(&self.rules.fields, message, lengths, counter) {
             return Some(Err(status));
         }
 
@@ -217,8 +158,10 @@ mod tests {
     };
     use prost::Message as _;
 
+    use super::rules::ENTRIES_MAX;
     use super::*;
 
+    const APPLY: &str = "/livechat.v1.AdminService/ApplyConfiguration";
     const ESTIMATE_WAIT: &str = "/livechat.v1.VisitorService/EstimateWait";
 
     fn list_unbounded(rules: &[FieldRule]) -> Vec<String> {
@@ -230,14 +173,16 @@ mod tests {
                 field.field_descriptor_proto().r#type().as_str_name(),
                 "TYPE_ENUM" | "TYPE_UINT32"
             );
-            let is_countable = !field.is_packed() || is_varint;
+            // The check of JSON does not look into the values of a map.
+            let is_flat = !field.is_map() || rule.children.is_empty();
+            let is_countable = is_flat && (!field.is_packed() || is_varint);
             // The bounds of the configuration are stored, so a call cannot tighten them.
             let is_bounded = field.parent_file().name().ends_with("/config.proto")
                 || rule
                     .setting
                     .entries
-                    .is_some_and(|(_, max)| max <= ENTRIES_MAX);
-            if rule.is_repeated() && !(is_bounded && is_countable) {
+                    .is_some_and(|(_, max)| max as usize <= ENTRIES_MAX);
+            if rule.is_repeated && !(is_bounded && is_countable) {
                 names.push(field.full_name().to_owned());
             }
             names.extend(list_unbounded(&rule.children));
@@ -275,8 +220,10 @@ mod tests {
 
     #[test]
     fn every_list_and_map_of_a_request_has_a_bound() {
-        let methods = METHODS.values();
-        let unbounded: Vec<_> = methods.flat_map(|m| list_unbounded(&m.fields)).collect();
+        // The core bounds the changes of a configuration.
+        let methods = METHODS.iter().filter(|(path, _)| *path != APPLY);
+        let unbounded = methods.flat_map(|(_, method)| list_unbounded(&method.fields));
+        let unbounded: Vec<_> = unbounded.collect();
 
         assert!(METHODS.contains_key(ESTIMATE_WAIT));
         assert!(
