@@ -73,6 +73,7 @@ test.describe("a node's web server", () => {
 
     assert.deepEqual(await readLauncher("shop", "https://pay.shop.example"), {
       color: "#ff00aa",
+      ink: "#000000",
       texts: [{ ...texts[0], language: "pt-BR" }],
     });
     for (const [widget, origin, reason] of [

@@ -6,6 +6,7 @@ pub mod actions;
 pub mod apply_watch;
 pub mod card_numbers;
 pub mod cluster_time;
+pub mod colors;
 mod command_trace;
 pub mod contacts;
 pub mod context;

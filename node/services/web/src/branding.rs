@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use meridian_admission::access::widget::find_widget;
 use meridian_core::model::Widget;
+use meridian_engine::colors::choose_label_color;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::{InlineImage, find_inline_image, is_remote};
 use meridian_rpc::origins::normalize_website;
@@ -78,6 +79,9 @@ fn describe_launcher(
         texts.map(|text| json!({"language": text.language, "key": text.key, "text": text.text}));
     let mut launcher = json!({"color": widget.color, "texts": Vec::from_iter(texts)});
 
+    if !widget.color.is_empty() {
+        launcher["ink"] = choose_label_color(&widget.color).into();
+    }
     if !widget.invitations.is_empty() {
         launcher["invitations"] = describe_rules(widget, version);
     }

@@ -4,6 +4,7 @@
 
 use maud::{DOCTYPE, Html, html};
 use meridian_core::model::conversation::Attachment;
+use meridian_engine::colors::choose_label_color;
 use meridian_markup::FormattedText;
 
 use super::words::Words;
@@ -227,21 +228,6 @@ fn render_button(label: &str, link: &str, color: &str) -> Html {
         choose_label_color(color)
     );
     html! { p style="margin:24px 0 0" { a href=(link) style=(style) { (label) } } }
-}
-
-/// Returns black or white, whichever has more contrast with `#rrggbb`.
-pub(super) fn choose_label_color(background: &str) -> &'static str {
-    let rgb = u32::from_str_radix(background.trim_start_matches('#'), 16).unwrap_or(0);
-    let channels = rgb.to_be_bytes().into_iter().skip(1);
-    let linear = channels.map(|channel| (f64::from(channel) / 255.0).powf(2.2));
-    let weighted = linear.zip([0.2126, 0.7152, 0.0722]);
-    let luminance: f64 = weighted.map(|(channel, weight)| channel * weight).sum();
-
-    if luminance > 0.179 {
-        "#000000"
-    } else {
-        "#ffffff"
-    }
 }
 
 #[cfg(test)]

@@ -7,13 +7,13 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::SURVEY_OPEN_MS;
 use meridian_core::state::{Chat, State};
+use meridian_engine::colors::choose_label_color;
 use meridian_engine::grants::{LinkRecipient, find_link_token};
 use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
 use meridian_rpc::protocol::SURVEY_PATH;
 use meridian_time::{Millis, UtcTime};
 
 use super::brand::{DEFAULT_COLOR, choose_words, find_brand};
-use super::letter::choose_label_color;
 use super::words::Words;
 
 const TOKEN_PREFIX: &str = "msurvey.";
