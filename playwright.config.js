@@ -7,7 +7,7 @@ import { TIMEOUT_MS } from "./tests/pages/harness/wait.js";
 
 /** These files depend on Chromium's cookies, profiles, fonts, connections or caches. */
 const WHOLE_BROWSER =
-  "{embedding,failover,identity,layout,no-cookies,passers-by,serving,try,website,week}.test.js";
+  "{embedding,failover,identity,layout,no-cookies,passers-by,serving,sign-out,try,website,week}.test.js";
 
 /** Plans run at the lowest priority, so other tests would starve them. They therefore come last. */
 const PLANS = "plan.test.js";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { ALL_COOKIES, NO_COOKIES, inspect, openPage, useProfile } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { bundleReact } from "./harness/guide.js";
-import { Shop, Visitor } from "./harness/shop.js";
+import { Shop, Visitor, listCookieNames } from "./harness/shop.js";
 import { GATE, expect, test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
@@ -45,7 +45,7 @@ test.describe("the widget on a website", () => {
     await visitor.click("Clear the chat from this browser");
     await eventually(() => assert.ok(visitor.frame.isDetached()));
     await (await Visitor.findWidget(page)).waitForText("How can we help?");
-    assert.deepEqual(await page.context().cookies(), []);
+    assert.deepEqual(await listCookieNames(page), ["meridian-sign-out-shop"]);
   });
 
   for (const kind of ["normal", "private"]) {

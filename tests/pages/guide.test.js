@@ -12,7 +12,7 @@ import {
   publishExample,
   publishReact,
 } from "./harness/guide.js";
-import { Shop, Visitor } from "./harness/shop.js";
+import { Shop, Visitor, listCookieNames } from "./harness/shop.js";
 import { GATE, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
@@ -151,7 +151,9 @@ test.describe("the widget's guide", () => {
       assert.equal((await agent.accept()).contactDetails.name, user.name);
 
       await gotoBeforeLoader(page, publishExample(shop, html + signOut));
-      await eventually(async () => assert.deepEqual(await page.context().cookies(), []));
+      await eventually(async () =>
+        assert.deepEqual(await listCookieNames(page), ["meridian-sign-out-shop"]),
+      );
       const next = await Visitor.openWidget(page);
       await next.waitForText("How can we help?");
       await next.waitForThread([]);

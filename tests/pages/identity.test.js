@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Shop, Visitor } from "./harness/shop.js";
+import { Shop, Visitor, expectEmptyWidget, listCookieNames } from "./harness/shop.js";
 import { GATE, test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
@@ -20,14 +20,6 @@ function swapPage(page, { token, reset = false }) {
   );
 }
 
-async function expectEmptyWidget(page) {
-  const visitor = await Visitor.openWidget(page);
-  await visitor.waitForText("How can we help?");
-  await visitor.waitForThread([]);
-  assert.equal(await visitor.field.inputValue(), "");
-  return visitor;
-}
-
 test.describe("the visitor's identity", () => {
   const shop = new Shop();
 
@@ -45,8 +37,7 @@ test.describe("the visitor's identity", () => {
   test("shows the next user of a single-page shop nothing after reset()", async () => {
     const { page } = await writeAs(signVisitor("alice-1"));
     await swapPage(page, { token: signVisitor("bob-1"), reset: true });
-    const cookies = await page.context().cookies();
-    assert.deepEqual(cookies, []);
+    assert.deepEqual(await listCookieNames(page), ["meridian-sign-out-shop"]);
 
     const bob = await expectEmptyWidget(page);
     const request = page.waitForRequest(/StartChat/);
@@ -139,6 +130,6 @@ test.describe("the visitor's identity", () => {
     shop.cluster.network.restore();
     await page.goto(shop.website.publish());
     await expectEmptyWidget(page);
-    assert.deepEqual(await page.context().cookies(), []);
+    assert.deepEqual(await listCookieNames(page), ["meridian-sign-out-shop"]);
   });
 });

@@ -50,7 +50,7 @@ interface MeridianChat {
   identify(token?: string): void;
   /** Reads the tag again, and calls the function that `data-visitor-function` names. */
   refresh(): void;
-  /** Signs the visitor out. Resolves when a node has confirmed it. */
+  /** Signs the visitor out, in all tabs. Resolves when a node has confirmed it. */
   reset(): Promise<void>;
   /** Sets the cart's value for the rules of invitations. It never leaves the browser. */
   setCartValue(value: number): void;

@@ -1,7 +1,7 @@
 // Draws the chat button, and loads the chat in a frame. See docs/internals/pages.md.
 // In a browser that is too old for the chat, the button opens a form. iOS 12 must therefore be able
 // to parse this file, which rules out `?.` and `??`.
-/** @typedef {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} Settings */
+/** @typedef {{ color?: string, ink?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} Settings */
 (() => {
   /** The tag with the options: a script, or the link that the snippet's stub has run. */
   let script = /** @type {HTMLElement} */ (document.currentScript);
@@ -35,6 +35,8 @@
     );
 
   const flag = `meridian-chat-${widget}`;
+  /** The cookie with the time of the last sign-out, which all pages of the website watch. */
+  const signOutCookie = `meridian-sign-out-${widget}`;
   // These are the newest features that the chat needs: Safari 16.4, Chrome 105 and Firefox 121.
   const canChat = !!navigator.userActivation && CSS.supports("selector(:has(a))");
   const styles = canChat ? new CSSStyleSheet() : document.createElement("style");
@@ -136,13 +138,23 @@
   let unlock = () => {};
   /** Settles the promises of `reset`. The sign-out is owed while there is one. @type {(() => void)[]} */
   const signOuts = [];
-  /** The token of `identify`. It counts until the tag's token changes. @type {string | undefined} */
+  /**
+   * The token of `identify`. It counts until the tag's token changes. It is empty after a sign-out
+   * on another page, because this page's function may still hold the old one.
+   * @type {string | undefined}
+   */
   let token;
   /** @type {string | undefined} */
   let tagToken;
-  const seenTokens = new Set();
-  /** The tokens before the last `reset`. A tag that returns from a cache must not revive them. */
-  const retiredTokens = new Set();
+  /** A text with the tokens of the page's markup and of its function. Any sign-out retires them. */
+  let seenText = "";
+  /** A text with the other tokens of `identify`. The website may repeat one after its own `reset`. */
+  let givenText = "";
+  /** A text with the tokens from before the last sign-out. No cache may revive them. */
+  let retiredText = "";
+  /** The last sign-out that this page knows of. */
+  let signOutTime = readCookie(signOutCookie);
+  const isOldPage = signOutTime && predatesSignOut(signOutTime);
   /** @type {import("./invitation/main.js").SiteReports} */
   const reports = { conversions: 0 };
   /** The invitation that the visitor accepted, until they write. @type {object | undefined} */
@@ -278,6 +290,7 @@
 
   /** Loads the hidden frame, which counts unread messages, if the visitor has used the chat. */
   function resume() {
+    followSignOut();
     const used = readFlag();
     if (nodes.has(used) && !frame.parentNode) origin = used || home;
     if (used || wanted) load();
@@ -321,14 +334,52 @@
     if (hadFocus) for (const target of [button, opener || button]) target.focus();
   }
 
+  /**
+   * Returns true if the website has sent this page before the sign-out. Back takes a page from the
+   * cache without telling its age, so the tab notes the addresses that it has loaded since.
+   * @param {string} time
+   */
+  function predatesSignOut(time) {
+    if (+time > performance.timeOrigin) return true;
+
+    /** @type {Partial<PerformanceNavigationTiming>[]} */
+    const [{ name, type, transferSize } = {}] = performance.getEntriesByType("navigation");
+    if (type === "back_forward" && !transferSize)
+      return tryStorage((storage) => storage[flag + name]) !== time;
+    tryStorage((storage) => (storage[flag + name] = time));
+  }
+
+  const recordSignOut = () => writeCookie(signOutCookie, (signOutTime = `${Date.now()}`));
+
+  /** Drops the tokens that this page has got, and the frame that shows their chats. */
+  function dropVisitor() {
+    retiredText += seenText;
+    wanted = false;
+    if (frame.parentNode) reload();
+  }
+
+  /** Returns a text with the tokens that the website has written into tags and inline scripts. */
+  const readMarkup = () => document.documentElement.outerHTML;
+
+  /** Empties the widget if the visitor has signed out on another page. */
+  function followSignOut() {
+    const time = readCookie(signOutCookie);
+    if (!time || time === signOutTime) return;
+    signOutTime = time;
+    token = "";
+    retiredText += givenText + readMarkup();
+    dropVisitor();
+  }
+
   /** Signs the visitor out. The next page completes it if this one ends too early. */
   function reset() {
-    const done = new Promise((resolve) => signOuts.push(() => resolve(undefined)));
+    /** @type {Promise<void>} */
+    const done = new Promise((resolve) => signOuts.push(resolve));
     token = undefined;
-    for (const seen of seenTokens) retiredTokens.add(seen);
     writeFlag("sign-out");
-    wanted = false;
-    reload();
+    recordSignOut();
+    dropVisitor();
+    load();
     return canChat ? done : Promise.resolve();
   }
 
@@ -336,11 +387,14 @@
   function identify(next) {
     readTag();
     token = next || undefined;
-    seenTokens.add(token);
+    // Turbo runs an inline script again after Back.
+    if (token && readMarkup().includes(token)) seenText += token;
+    else givenText += token;
     if (ready) sendContext(true);
   }
 
   function readTag() {
+    followSignOut();
     const url = `${home}/widget.js`;
     const tags = document.querySelectorAll(
       `script[src^="${url}"], link[href^="${url}"][data-widget]`,
@@ -348,9 +402,8 @@
     script = /** @type {HTMLElement} */ (tags[tags.length - 1] || script);
     const found = script.dataset.visitor;
     if (found === tagToken) return;
-    tagToken = found;
-    token = retiredTokens.has(found) ? undefined : found;
-    seenTokens.add(found);
+    token = tagToken = found;
+    seenText += found;
   }
 
   function refresh() {
@@ -376,7 +429,12 @@
     /** @type {string | undefined} */
     let visitor = "unavailable";
     try {
-      visitor = token !== undefined ? token : source && (await globals[source]());
+      if (token !== undefined) visitor = token;
+      else {
+        visitor = source && (await globals[source]());
+        seenText += visitor;
+      }
+      if (visitor && retiredText.includes(visitor)) visitor = "";
     } finally {
       const signOut = signOuts.length > 0 || readFlag() === "sign-out";
       const bookmark = tryStorage((storage) => storage.getItem(flag));
@@ -391,6 +449,7 @@
             pageUrl: readPageUrl(),
             wanted,
             signOut,
+            signOutTime,
             isUsedTab: !!bookmark,
             bookmark,
             isNews,
@@ -403,7 +462,8 @@
 
   /** Lets one tab at a time start a chat. The frame has no locks if its storage is blocked. */
   async function lock() {
-    const released = new Promise((resolve) => (unlock = () => resolve(null)));
+    /** @type {Promise<void>} */
+    const released = new Promise((resolve) => (unlock = resolve));
     function grant() {
       post({ type: "lock" });
       return released;
@@ -440,7 +500,7 @@
   /** Draws the button with the options of the current page. */
   function drawButton() {
     if (!settings) return;
-    const { color, texts = [] } = settings;
+    const { color = "", ink = "", texts = [] } = settings;
     const tags = [read("language") || [], navigator.languages].flat();
     const spoken =
       tags
@@ -464,13 +524,8 @@
     panel.ariaLabel = frame.title;
     button.textContent = `${frame.title} `;
     button.append(badge);
-    if (color) {
-      const [red, green, blue] = [1, 3, 5].map(
-        (at) => ((parseInt(color.slice(at, at + 2), 16) / 255 + 0.055) / 1.055) ** 2.4,
-      );
-      button.style.background = color;
-      button.style.color = 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 ? "#000" : "#fff";
-    }
+    button.style.background = color;
+    button.style.color = ink;
     if (styles instanceof CSSStyleSheet) styles.replaceSync(describeStyles());
     else styles.textContent = describeStyles();
     draw();
@@ -481,6 +536,7 @@
     if (found.message && found.code !== "unavailable") return complain(found.message);
 
     settings = found;
+    if (isOldPage) retiredText += readMarkup();
     drawButton();
     // React tolerates a foreign element only in <body>. Turbo replaces the body with each page.
     const { display, transform } = getComputedStyle(document.body);
@@ -492,40 +548,46 @@
   }
 
   addEventListener("message", ({ data, source, origin: sender }) => {
+    // A frame asks for the page before it sends a message, so it sends none after a sign-out.
+    followSignOut();
     if (source !== frame.contentWindow || sender !== origin) return;
-    if (data.type === "context") sendContext();
-    if (data.type === "page") post({ type: "page", pageUrl: readPageUrl() });
-    if (data.type === "chatStarted") emit("chatStarted");
-    if (data.type === "height") fitContent(data.height);
-    if (data.type === "lock") lock();
-    if (data.type === "unlock") unlock();
-    if (data.type === "close") close();
-    if (data.type === "reload") reload();
-    if (data.type === "signedOut") {
+    const { type } = data;
+    if (type === "context") sendContext();
+    if (type === "page") post({ type: "page", pageUrl: readPageUrl() });
+    if (type === "chatStarted") emit("chatStarted");
+    if (type === "height") fitContent(data.height);
+    if (type === "lock") lock();
+    if (type === "unlock") unlock();
+    if (type === "close") close();
+    if (type === "reload") reload();
+    if (type === "cleared") recordSignOut();
+    if (type === "signedOut") {
       writeFlag();
       tryStorage((storage) => storage.removeItem(flag));
       for (const settle of signOuts.splice(0)) settle();
     }
-    if (data.type === "ready") {
+    if (type === "ready") {
       const focus = wanted;
       clearTimeout(loadTimer);
       ready = true;
       if (data.open) wanted = true;
       draw(focus);
     }
-    if (data.type === "unread") drawUnread(String(data.count || ""));
-    if (data.type === "used" && readFlag() !== "sign-out") {
+    if (type === "unread") drawUnread(String(data.count || ""));
+    if (type === "used" && readFlag() !== "sign-out") {
       invitation = undefined;
       writeFlag(origin);
       tryStorage((storage) => storage.getItem(flag) || storage.setItem(flag, "1"));
     }
-    if (data.type === "bookmark" && readFlag() !== "sign-out")
+    if (type === "bookmark" && readFlag() !== "sign-out")
       tryStorage((storage) => storage.setItem(flag, data.bookmark));
   });
   addEventListener("load", () => drawUnread(badge.textContent));
   // The visitor may have written on another page, while this one was cached or in the background.
   addEventListener("pageshow", resume);
   addEventListener("visibilitychange", () => document.hidden || resume());
+  // A window beside this one causes no event, and only cookies reach the other subdomains.
+  setInterval(followSignOut, 1000);
   // Turbo may morph the tag, or keep it from running again.
   addEventListener("turbo:load", refresh);
   addEventListener("turbo:before-cache", () => drawTitle());
@@ -550,9 +612,12 @@
   });
   let isStarted = false;
   let endHeadStart = () => {};
-  /** Only the first tag's node is asked at first, because each question costs a connection. */
+  /**
+   * Only the first tag's node is asked at first, because each question costs a connection.
+   * @type {Promise<void>}
+   */
   const headStart = new Promise((resolve) => {
-    endHeadStart = () => resolve(null);
+    endHeadStart = resolve;
     setTimeout(resolve, 750);
   });
 
@@ -622,7 +687,11 @@
     },
     off: (name, listener) => listeners[name] && listeners[name].delete(listener),
     identify,
-    refresh,
+    refresh() {
+      readTag();
+      token = token || undefined;
+      refresh();
+    },
     reset,
     setCartValue: (cartValue = 0) => report({ cartValue }),
     reportConversion: () => report({ conversions: reports.conversions + 1 }),

@@ -61,6 +61,18 @@ export class Visitor {
   }
 }
 
+/** Opens the widget, and checks that it has no chat and no draft. */
+export async function expectEmptyWidget(page) {
+  const visitor = await Visitor.openWidget(page);
+  await visitor.waitForText("How can we help?");
+  await visitor.waitForThread([]);
+  assert.equal(await visitor.field.inputValue(), "");
+  return visitor;
+}
+
+export const listCookieNames = async (page) =>
+  (await page.context().cookies()).map(({ name }) => name);
+
 /** A cluster and a website for the enclosing suite, with the worker's browser. */
 export class Shop {
   #queues = 0;

@@ -22,6 +22,9 @@ const OLDEST_BROWSER = JSON.parse(
 
 const MINIFIED = /** @type {const} */ ({ minify: true, charset: "utf8" });
 
+/** The loader and the form import nothing, and iOS 12 must be able to parse them. */
+const PLAIN_SCRIPT = { bundle: false, format: undefined, target: "es2019" };
+
 /** Gives a script the text of each style sheet that it imports. @type {Plugin} */
 const stylesAsText = {
   name: "styles-as-text",
@@ -110,6 +113,26 @@ async function bundlePage(page, options) {
 }
 
 /**
+ * Bundles the loader. Its styles are a template with values, which esbuild leaves as it is.
+ * @returns {Promise<BundleFile[]>}
+ */
+async function bundleLoader() {
+  const [[name, code]] = await bundleFiles(["widget.js"], PLAIN_SCRIPT);
+  /** @param {string} styles */
+  const minify = (styles) =>
+    styles.replace(/\s*([{};,!])\s*/g, "$1").replace(/(:)\s+|;(})|^\s+/g, "$1$2");
+  // Only that template has line breaks.
+  return [
+    [
+      name,
+      Buffer.from(code)
+        .toString()
+        .replace(/\n[^`]+/, minify),
+    ],
+  ];
+}
+
+/**
  * Turns a file of texts into a module, because the widget's oldest browser cannot import JSON, and
  * the policy of its preview forbids `fetch`.
  * @param {string} name
@@ -146,12 +169,8 @@ async function bundlePages() {
     bundlePage("embed", { target: OLDEST_BROWSER }),
     bundlePage("wall"),
     bundleFiles(["invitation/main.js", "shared/linkify.js"], { target: OLDEST_BROWSER }),
-    // These two import nothing, and iOS 12 must be able to parse them.
-    bundleFiles(["widget.js", "form/main.js"], {
-      bundle: false,
-      format: undefined,
-      target: "es2019",
-    }),
+    bundleLoader(),
+    bundleFiles(["form/main.js"], PLAIN_SCRIPT),
     bundleFiles(list("{desk,wall}/main.css", "manage/manage.css", "manage/*/page.css")),
     Promise.all(list("words/*/*.json").map(bundleWords)),
     Promise.all(list("**/index.html").map(bundleDocument)),

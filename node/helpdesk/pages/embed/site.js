@@ -12,6 +12,7 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * @property {string} [pageUrl]
  * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
  * @property {boolean} [signOut] True if a sign-out is owed.
+ * @property {string} [signOutTime] The time of the last sign-out in any tab.
  * @property {string} [bookmark] The last frame's place in this tab, from `postBookmark`.
  * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.
  * @property {boolean} [isNews] True if the frame has not asked.
@@ -21,6 +22,7 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * The state that follows the visitor to the next page.
  * @typedef {object} Memory
  * @property {string} [person] The visitor that it belongs to; empty = unknown.
+ * @property {string} [signOutTime] The last sign-out before it.
  * @property {number} [pages] The length of the tab's history.
  * @property {boolean} [open]
  * @property {string} [chatId] The open chat that this tab has shown.
@@ -137,23 +139,31 @@ function takeCookie() {
 function postBookmark(memory) {
   if (!memory && !postedBookmark && !context.bookmark) return;
 
-  const { open, chatId, lastNumber, person } = memory ?? {};
-  const bookmark = JSON.stringify({ node: location.origin, open, chatId, lastNumber, person });
+  const { open, chatId, lastNumber, person, signOutTime } = memory ?? {};
+  const node = location.origin;
+  const bookmark = JSON.stringify({ node, open, chatId, lastNumber, person, signOutTime });
   if (bookmark !== postedBookmark) postToSite({ type: "bookmark", bookmark });
   postedBookmark = bookmark;
 }
 
+/** Returns true if a memory is that of the current visitor. @param {Memory} memory */
+function isOwnMemory({ person, signOutTime }) {
+  const isAfterSignOut = !context.signOutTime || signOutTime === context.signOutTime;
+  return isAfterSignOut && (!person || person === readPerson());
+}
+
 /** Returns the place at which another node's frame has left this tab, if any. @returns {Memory} */
 function readBookmark() {
-  const { node, open, chatId, lastNumber, person } = JSON.parse(context.bookmark ?? "{}");
-  const isUsable = node && node !== location.origin && (!person || person === readPerson());
+  const { node, open, chatId, lastNumber, ...owner } = JSON.parse(context.bookmark ?? "{}");
+  const isUsable = node && node !== location.origin && isOwnMemory(owner);
   return isUsable ? { open, chatId, lastNumber } : {};
 }
 
 /** Stores the tab's memory, or deletes it. @param {Memory} [state] */
 export function remember(state, isPageEnding = false) {
   if (isLeaving && state) return;
-  const memory = state && { ...state, person: readPerson(), pages: history.length };
+  const { signOutTime } = context;
+  const memory = state && { ...state, person: readPerson(), signOutTime, pages: history.length };
   postBookmark(memory);
   try {
     if (memory) sessionStorage[location.pathname] = JSON.stringify(memory);
@@ -176,7 +186,8 @@ function readMemory() {
 function recall() {
   try {
     const memory = readMemory();
-    if (!memory.person || memory.person === readPerson()) return { ...memory, ...readBookmark() };
+    // A node that is new to this tab has an empty memory, and needs the bookmark.
+    if (!memory.pages || isOwnMemory(memory)) return { ...memory, ...readBookmark() };
   } catch {
     // Nothing is stored.
   }
@@ -205,6 +216,7 @@ async function signOut() {
 export async function forgetVisitor() {
   isLeaving = true;
   await signOut();
+  postToSite({ type: "cleared" });
   startAgain();
 }
 
