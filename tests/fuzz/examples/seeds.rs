@@ -88,6 +88,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             at: NOW,
             request_id: Some("r".into()),
             request_digest: [0; 32],
+            access: Default::default(),
             actor: "v1".into(),
             command: given,
         };

@@ -256,6 +256,7 @@ impl ApplyFuzzer {
             request_id: non_empty(request),
             // Some repeats have other content.
             request_digest: [command.name().len() as u8; 32],
+            access: Default::default(),
             actor: actor.into(),
             command,
         };

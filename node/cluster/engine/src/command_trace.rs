@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use heck::ToSnakeCase as _;
 use meridian_core::behaviour::apply::Outcome;
-use meridian_core::command::{Command, StampedCommand};
+use meridian_core::command::StampedCommand;
 use meridian_core::ids::{AgentId, ChatId};
 use meridian_core::model::effect::Answer;
 use meridian_core::model::event::{Event, Fact};
@@ -97,7 +97,7 @@ impl CommandTrace {
             attributes: vec![index.clone(), KeyValue::new("meridian.result", result)],
         };
 
-        match find_named_chat(&stamped.command) {
+        match stamped.command.find_named_chat() {
             Some(chat) => self.add_steps(chat, []),
             // Each of the leader's ticks would start a trace on every node.
             None if self.traceparent.is_empty() => {}
@@ -223,55 +223,4 @@ fn label_result(result: impl Debug + Copy) -> KeyValue {
 /// Returns the name of an enum's variant. `Copy` keeps out the enums that own text.
 fn name_variant(variant: impl Debug + Copy) -> String {
     format!("{variant:?}").to_snake_case()
-}
-
-/// Returns the one chat that a command names. The write of any other command stays in its caller's
-/// trace, and the chats that it changes link to it.
-pub fn find_named_chat(command: &Command) -> Option<&ChatId> {
-    match command {
-        Command::StartChat(new) => Some(&new.chat),
-        Command::FollowUpChat(follow_up) => Some(&follow_up.new.chat),
-        Command::SendMessages(batch) => Some(&batch.chat),
-        Command::RecordTranslations(batch) => Some(&batch.chat),
-        Command::RecordFeedback(feedback) => Some(&feedback.chat),
-        Command::AnswerTurn(answer) => Some(&answer.chat),
-        Command::RemoveMessage { row, .. } => Some(&row.chat),
-        Command::RedactChat(redaction) => Some(&redaction.chat),
-        Command::BlockVisitor(block) => Some(&block.chat),
-        Command::AdoptChat(adoption) => Some(&adoption.chat),
-        Command::LeaveChat { chat, .. }
-        | Command::ChooseLanguage { chat, .. }
-        | Command::AcceptOffer { chat, .. }
-        | Command::DeclineOffer { chat, .. }
-        | Command::EndChat { chat, .. }
-        | Command::DismissChat { chat, .. }
-        | Command::FinishWrapUp { chat, .. }
-        | Command::TransferChat { chat, .. }
-        | Command::RequestAssist { chat, .. }
-        | Command::VisitorSeen { chat, .. }
-        | Command::VisitorGone { chat, .. }
-        | Command::RequestCallBack { chat, .. }
-        | Command::SetPending { chat, .. }
-        | Command::TakeChat { chat, .. }
-        | Command::DecideHandover { chat, .. }
-        | Command::MarkTyping { chat, .. }
-        | Command::PostponeHandover { chat, .. }
-        | Command::CorrectLanguage { chat, .. }
-        | Command::SetTags { chat, .. }
-        | Command::CloseChat { chat, .. }
-        | Command::Escalate { chat, .. }
-        | Command::ResolveEscalation { chat, .. }
-        | Command::Supervise { chat, .. }
-        | Command::MoveChat { chat, .. }
-        | Command::EmailTranscript { chat, .. }
-        | Command::SendVerificationCode { chat, .. }
-        | Command::VerifyEmail { chat, .. }
-        | Command::BounceEmail { chat, .. }
-        | Command::FailTurn { chat, .. }
-        | Command::RequestPerson { chat, .. }
-        | Command::UpdateContact { chat, .. }
-        | Command::UnblockVisitor { chat, .. }
-        | Command::RewriteClosedChat { chat, .. } => Some(chat),
-        _ => None,
-    }
 }

@@ -11,7 +11,6 @@ use meridian_core::ids::{Actor, OrEmpty as _};
 use meridian_raft::RulesId;
 use meridian_time::UtcTime;
 
-pub use crate::command_trace::find_named_chat;
 use crate::convert::command::{self, RequestKey};
 use crate::replica::fingerprint;
 

@@ -6,6 +6,7 @@ use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::quality::{ChatFeedback, EvictedChat, Feedback};
 use meridian_core::model::redaction::Redaction;
+use meridian_core::model::scope::CallerAccess;
 use meridian_core::state::Chat;
 use meridian_rpc::status::{not_found, reject_status};
 use sha2::{Digest as _, Sha256};
@@ -31,6 +32,19 @@ pub async fn rewrite_closed_chat(
     id: &ChatId,
     edit: impl Fn(&mut Chat),
 ) -> Result<bool, Status> {
+    rewrite_for_caller(driver, &CallerAccess::default(), id, edit).await
+}
+
+/// Applies `edit` like [`rewrite_closed_chat`], if a caller has access to the record it replaces.
+///
+/// # Errors
+/// PERMISSION_DENIED, the history is unreadable, or the write fails.
+pub async fn rewrite_for_caller(
+    driver: &Driver,
+    access: &CallerAccess,
+    id: &ChatId,
+    edit: impl Fn(&mut Chat),
+) -> Result<bool, Status> {
     for _ in 0..ATTEMPTS_MAX {
         driver.wait_linearizable().await?;
         if driver.state().chats().contains_key(id) {
@@ -39,6 +53,9 @@ pub async fn rewrite_closed_chat(
         let Some(stored) = driver.history().read_closed_chat(id).await? else {
             return Ok(true);
         };
+        if !driver.state().allows_chat(access, &stored) {
+            return Err(reject_status(&Reject::Conflict(Conflict::ForeignChat)));
+        }
 
         let mut changed = stored.clone();
         edit(&mut changed);
@@ -61,7 +78,11 @@ pub async fn rewrite_closed_chat(
             record,
             ticket,
         };
-        if replace_record(driver, WriteOrigin::default(), changed, build).await? {
+        let origin = WriteOrigin {
+            access: access.clone(),
+            ..WriteOrigin::default()
+        };
+        if replace_record(driver, origin, changed, build).await? {
             return Ok(true);
         }
     }

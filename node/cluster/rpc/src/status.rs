@@ -246,6 +246,9 @@ pub fn reject_status(reject: &Reject) -> Status {
         Reject::Conflict(Conflict::BackendReplaced { .. }) => {
             status_with_reason(StatusReason::SessionFenced, message)
         }
+        Reject::Conflict(Conflict::ForeignChat | Conflict::NotSupervisor) => {
+            permission_denied(message)
+        }
         Reject::Conflict(_) => conflict(message),
         Reject::Blocked => status_with_reason(StatusReason::VisitorBlocked, message),
         Reject::Message(error, _) => status_with_reason(StatusReason::Message(*error), message),

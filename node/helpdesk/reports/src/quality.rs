@@ -124,7 +124,8 @@ impl Reporting {
             evicted: None,
         };
         let actor = reviewer.actor.clone();
-        let origin = reviewer.origin.clone();
+        let mut origin = reviewer.origin.clone();
+        origin.access = reviewer.principal.to_supervisor_access(&reviewer.name);
         let key = RequestKey::default();
         record_feedback(&self.driver, key, actor, origin, new).await?;
 

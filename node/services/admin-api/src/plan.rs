@@ -505,6 +505,7 @@ mod tests {
             at: NOW,
             request_id: Some("r".into()),
             request_digest: RequestKey::new("r", request).digest,
+            access: Default::default(),
             actor: "operator:ops".into(),
             command: Command::Configure(expect_plan(&state, request, NOW).changes),
         });

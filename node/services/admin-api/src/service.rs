@@ -347,7 +347,7 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<SetEmergencyCloseRequest>,
     ) -> Result<Response<SetEmergencyCloseResponse>, Status> {
-        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let (mut origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
@@ -371,6 +371,7 @@ impl AdminService for AdminHandler {
         self.driver.wait_linearizable().await?;
         let name = principal.audit_name(request.actor);
         principal.check_may_close(&self.driver.state(), &name, &what)?;
+        origin.access = principal.to_supervisor_access(&name);
 
         let command = Command::EmergencyClose {
             target: what,

@@ -360,7 +360,9 @@ impl PageService for PageHandler {
             driver: &self.driver,
             visit: &visit,
         };
-        let origin = visitor_origin(&request);
+        // A sign-in takes a chat from one proof to another, and its commands check both.
+        let mut origin = visitor_origin(&request);
+        origin.access.holder = None;
         let thread = thread.open(&origin, request.get_ref()).await?;
 
         let now_ms = self.driver.now();

@@ -26,16 +26,13 @@ use meridian_engine::convert::time_fields::require_timestamp;
 use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::pagination::Paginator;
-use meridian_engine::prepare::prepare_command;
 use meridian_engine::replay::{ReplayPoint, inspect_state_at};
 use meridian_proto::livechat::v1::supervisor_service_server::{
     SupervisorService, SupervisorServiceServer,
 };
 use meridian_proto::livechat::v1::{self, *};
 use meridian_proto::time::to_timestamp;
-use meridian_rpc::status::{
-    invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
-};
+use meridian_rpc::status::{invalid, not_found, reject_status, replay_status, stream_ended};
 use meridian_runtime::spawn_task;
 use meridian_time::UtcTime;
 use tokio::sync::mpsc;
@@ -129,11 +126,12 @@ impl SupervisorHandler {
             return Err(invalid("supervisor_id", &problem));
         }
         let actor = Actor::new("supervisor", supervisor);
-        if !self.is_foreign_chat(principal, supervisor, &chat).await? {
-            self.driver.write(id, actor, origin, command).await?;
-        } else if !self.is_completed(&actor, &id, command) {
-            return Err(permission_denied("you do not supervise this chat's queue"));
-        }
+        let origin = WriteOrigin {
+            access: principal.to_supervisor_access(supervisor),
+            ..origin
+        };
+        self.driver.write(id, actor, origin, command).await?;
+
         let chat = chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await?;
         Ok(show_chat_as(
             principal,
@@ -141,40 +139,6 @@ impl SupervisorHandler {
             &self.driver.state(),
             chat,
         ))
-    }
-
-    /// Returns true if a chat is outside the supervisor's queues. The core rejects an unknown chat.
-    async fn is_foreign_chat(
-        &self,
-        principal: &Principal,
-        name: &str,
-        chat: &ChatId,
-    ) -> Result<bool, Status> {
-        let supervises = || {
-            let state = self.driver.state();
-            let queue = &state.chats().get(chat)?.queue;
-            Some(principal.supervises_queue(&state, name, queue.as_str()))
-        };
-        if supervises() != Some(true) {
-            self.driver.wait_linearizable().await?;
-        }
-        Ok(supervises() == Some(false))
-    }
-
-    /// Returns true if this request has succeeded, perhaps by moving its chat to a foreign queue.
-    ///
-    /// Such a retry must not be proposed. It would run if its cached answer expired meanwhile.
-    fn is_completed(&self, actor: &Actor, request: &RequestKey, command: Command) -> bool {
-        let Ok(prepared) = prepare_command(self.driver.replica(), command) else {
-            return false;
-        };
-
-        let digest = prepared.request_digest(request);
-        let state = self.driver.state();
-        state
-            .requests()
-            .find(actor, &request.id)
-            .is_some_and(|cached| cached.digest == digest)
     }
 
     /// Returns an open or closed chat.

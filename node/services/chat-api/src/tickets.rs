@@ -21,7 +21,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::view::ignored_to_api;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_engine::rewrite::rewrite_for_caller;
 use meridian_integrations::language::infer_language;
 use meridian_proto::livechat::v1::ticket_service_server::{TicketService, TicketServiceServer};
 use meridian_proto::livechat::v1::{self as api, PutTicketRequest, PutTicketResponse};
@@ -206,7 +206,8 @@ impl PutCall<'_> {
                 Ok(()) => chat.restate_closed_ticket(&new),
                 Err(_) => is_overtaken.store(true, Ordering::Relaxed),
             };
-            if rewrite_closed_chat(self.driver, &closed.id, restate).await? {
+            let access = &self.origin.access;
+            if rewrite_for_caller(self.driver, access, &closed.id, restate).await? {
                 return Ok((!is_overtaken.into_inner()).then(Vec::new));
             }
 

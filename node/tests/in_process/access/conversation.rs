@@ -13,6 +13,7 @@ mod now;
 mod oversight;
 mod permissions;
 mod quality;
+mod races;
 mod scope;
 mod search;
 mod session_records;

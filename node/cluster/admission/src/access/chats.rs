@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
+use meridian_core::behaviour::access::readers::{concerns_agent, holds_chat, is_open_to_agent};
 use meridian_core::command::Command;
-use meridian_core::ids::{Actor, AgentId, ChatId, ContactId, QueueId, REPLY_NAMESPACE};
+use meridian_core::ids::{Actor, AgentId, ChatId, ContactId};
 use meridian_core::limits::AUDIT_BYTES_MAX;
 use meridian_core::model::CloseTarget;
 use meridian_core::model::conversation::{EntryList, Participant, Person, VisitorProof};
-use meridian_core::model::timeline::EventKind;
+use meridian_core::model::scope::{AccessHolder, CallerAccess, SessionScope};
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
@@ -23,6 +24,7 @@ use meridian_rpc::status::{invalid, not_found, permission_denied, reject_status,
 use tonic::Status;
 
 use super::audit::record_action;
+use super::widget::VisitorAccess;
 use super::{Principal, Scope};
 
 /// The kind of a supervisor's actor.
@@ -39,13 +41,36 @@ impl Principal {
         if self.role != AccessRole::Supervisor {
             return self.role == AccessRole::Operator;
         }
-        // A removed queue's past stays with its last supervisors. An unknown queue has none.
-        let id = QueueId::from(queue);
-        let known = state.queues().get(&id);
-        let known = known.or_else(|| state.removed_queues().get(&id));
-        let listed = known.map(|q| &q.supervisors);
-        self.covers_queue(queue)
-            && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
+        self.covers_queue(queue) && state.admits_supervisor(&queue.into(), name)
+    }
+
+    /// Returns the limits that hold for all of the principal's commands: the queues of a key, and
+    /// the proof of a visitor.
+    pub fn to_access(&self) -> CallerAccess {
+        let holder = match &self.scope {
+            Scope::Widget(proof) => Some(match &**proof {
+                VisitorAccess::Signed(contact) => AccessHolder::Contact(contact.clone()),
+                VisitorAccess::Browser(token) => AccessHolder::Contact(token.contact()),
+                VisitorAccess::Link(link) => link.to_holder(),
+            }),
+            Scope::One(name) if self.role == AccessRole::Visitor => {
+                ContactId::from_given(&self.namespace, name).map(AccessHolder::Contact)
+            }
+            Scope::Any | Scope::One(_) | Scope::Team(_) | Scope::Chat(_) | Scope::Anonymous => None,
+        };
+        let scope = (!self.queues.is_empty()).then(|| SessionScope {
+            queues: self.queues.iter().cloned().collect(),
+        });
+        CallerAccess { scope, holder }
+    }
+
+    /// Returns the limits of the commands that the principal gives as the supervisor `name`.
+    pub fn to_supervisor_access(&self, name: &str) -> CallerAccess {
+        let is_limited = self.role != AccessRole::Operator;
+        CallerAccess {
+            holder: is_limited.then(|| AccessHolder::Supervisor(name.to_owned())),
+            ..self.to_access()
+        }
     }
 
     /// Rejects a widget's proof. A chat token would outlast its sign-out or its link.
@@ -69,9 +94,7 @@ impl Principal {
             CloseTarget::Queue(id) => self.supervises_queue(state, name, id.as_str()),
             CloseTarget::Region(_) => false,
         };
-        let is_locked = state.emergency_closes().any(|(closed, close)| {
-            closed == target && close.by.strip_kind(SUPERVISOR_KIND).is_none()
-        });
+        let is_locked = state.is_closed_by_operator(target);
 
         let problem = match self.role {
             AccessRole::Operator => return Ok(()),
@@ -221,6 +244,26 @@ impl ChatCaller {
     pub fn allow_lookup(mut self) -> Self {
         self.is_lookup = matches!(self.principal.scope, Scope::One(_));
         self
+    }
+
+    /// Returns the limits of a command whose own rules decide an agent's part in the chat.
+    pub fn to_access(&self) -> CallerAccess {
+        match &self.participant.person {
+            Person::Supervisor(actor) => {
+                let name = actor.strip_kind(SUPERVISOR_KIND).unwrap_or_default();
+                self.principal.to_supervisor_access(name)
+            }
+            Person::Agent(_) | Person::Visitor => self.principal.to_access(),
+        }
+    }
+
+    /// Returns the limits of a command that names no agent, such as an edit of a contact.
+    pub fn to_personal_access(&self) -> CallerAccess {
+        let mut access = self.to_access();
+        if let Person::Agent(id) = &self.participant.person {
+            access.holder = Some(AccessHolder::Agent(id.clone()));
+        }
+        access
     }
 
     /// Returns the name under which limits count a staff member; `None` for others and operators.
@@ -535,96 +578,6 @@ impl ChatCaller {
             _ => Err(foreign_chat()),
         }
     }
-}
-
-/// Returns true if an agent holds, assists or answered a chat, or serves its visitor in a later
-/// one. In a restricted queue, the last two count only for the queue's own agents.
-fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
-    if holds_chat(state, chat, agent) || is_last_owner(chat, agent) {
-        return true;
-    }
-
-    is_open_to_agent(state, &chat.queue, agent)
-        && (chat.was_owned_by(agent) || serves_visitor(state, chat, agent))
-}
-
-/// Returns true if a queue is not restricted, or if the agent serves it.
-fn is_open_to_agent(state: &State, id: &QueueId, agent: &AgentId) -> bool {
-    !state.is_restricted(id) || serves_queue(state, id, agent)
-}
-
-fn serves_queue(state: &State, queue: &QueueId, agent: &AgentId) -> bool {
-    let own = state.agents().get(agent);
-    let mut assignments = own.into_iter().flat_map(|own| &own.config.queues);
-    assignments.any(|assignment| assignment.queue == *queue)
-}
-
-/// Returns true if an agent has a chat or one of its assists now, or an offer of either.
-fn holds_chat(state: &State, chat: &Chat, agent: &AgentId) -> bool {
-    let holds = |chat: &Chat| chat.holders().contains(agent);
-    holds(chat) || chat.parked_by() == Some(agent) || state.assists_of(&chat.id).any(holds)
-}
-
-/// Returns true if the agent was the chat's last owner, with no transfer or move since.
-fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
-    let mut events = chat.events.iter().rev();
-    let is_kept = events.find_map(|event| match event.kind {
-        EventKind::Accepted | EventKind::HandedOver => Some(true),
-        EventKind::Transferred | EventKind::Moved => Some(false),
-        EventKind::Arrived
-        | EventKind::Offered
-        | EventKind::Declined
-        | EventKind::OfferTimedOut
-        | EventKind::OfferWithdrawn
-        | EventKind::Deferred
-        | EventKind::Returned
-        | EventKind::AgentLost
-        | EventKind::Ended
-        | EventKind::WrappedUp
-        | EventKind::Abandoned
-        | EventKind::Expired
-        | EventKind::Rated
-        | EventKind::Overflowed
-        | EventKind::Asked
-        | EventKind::Joined
-        | EventKind::AssistLeft
-        | EventKind::Unassisted
-        | EventKind::Supervised
-        | EventKind::ShiftOver
-        | EventKind::LanguageChanged
-        | EventKind::VisitorGone
-        | EventKind::VisitorReturned
-        | EventKind::Pending
-        | EventKind::CallBackRequested
-        | EventKind::TopicGuessed
-        | EventKind::HoldEnded
-        | EventKind::SkillDropped
-        | EventKind::QueueChanged
-        | EventKind::Escalated
-        | EventKind::Overdue
-        | EventKind::Resumed => None,
-    });
-    chat.answered_by.as_ref() == Some(agent) && is_kept == Some(true)
-}
-
-/// Returns true if an agent owns a later chat of the same visitor.
-///
-/// Anybody may have begun a chat that is not the contact's own, so it opens only its predecessor.
-/// A contact that an email has named is one thread, which counts as a whole.
-fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
-    let namespace = chat.visitor.as_ref().map(|id| id.split().0);
-    let is_thread = namespace == Some(REPLY_NAMESPACE);
-
-    chat.visitor.is_some()
-        && state.held_chats(agent).any(|later| {
-            later.agent() == Some(agent)
-                && later.assist.is_none()
-                && later.visitor == chat.visitor
-                && later.arrived >= chat.arrived
-                && (is_thread
-                    || later.is_contacts_own()
-                    || later.visit.previous_chat.as_ref() == Some(&chat.id))
-        })
 }
 
 fn require_access(allowed: bool) -> Result<(), Status> {

@@ -8,6 +8,7 @@ mod read;
 use meridian_core::command::*;
 use meridian_core::ids::*;
 use meridian_core::model::access::{Digest, Secret};
+use meridian_core::model::scope::CallerAccess;
 use meridian_core::model::{CloseTarget, Escalation};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
@@ -68,10 +69,21 @@ pub fn encode(
         request_id: request.id.expose_secret().to_owned(),
         request_digest: write_digest(&request.digest),
         actor: actor.to_string(),
+        access: None,
         traceparent: traceparent.to_owned(),
         command: Some(write_command(command)),
     };
     stamped.encode_to_vec()
+}
+
+/// Adds the limits of its caller to an encoded command. Protobuf merges concatenated messages.
+pub fn append_access(mut bytes: Vec<u8>, access: &CallerAccess) -> Vec<u8> {
+    let addition = log::StampedCommand {
+        access: write_unless_default(access),
+        ..log::StampedCommand::default()
+    };
+    bytes.extend(addition.encode_to_vec());
+    bytes
 }
 
 /// Checks an encoded command, and appends the leader's time and the trace context from `map_trace`.
@@ -136,6 +148,7 @@ fn read_envelope(
             request_id: non_empty(stamped.request_id),
             request_digest: read_digest(&stamped.request_digest)?,
             actor: stamped.actor.into(),
+            access: read_or_default(stamped.access)?,
             command,
         },
         traced,

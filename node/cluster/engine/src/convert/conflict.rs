@@ -56,6 +56,8 @@ convert_conflicts! {
     RequestIdReused {},
     RequestRefused {},
     RequestRejectedBefore {},
+    ForeignChat {},
+    NotSupervisor {},
     ContactChanged {},
     ChatExists { chat },
     ReferenceInUse {},

@@ -28,6 +28,7 @@ fn round_trip_command(stamped: StampedCommand) -> StampedCommand {
         "00-trace",
         &stamped.command,
     );
+    let bytes = command::append_access(bytes, &stamped.access);
     let bytes = command::stamp(&bytes, stamped.at, |trace| trace + "-led");
     let bytes = bytes.expect("a command can be stamped");
     let (read, traced) = command::decode(stamped.index, &bytes).expect("a written command is read");

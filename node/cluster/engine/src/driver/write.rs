@@ -7,6 +7,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::{Actor, RequestId};
 use meridian_core::model::conversation::Person;
 use meridian_core::model::effect::Answer;
+use meridian_core::model::scope::CallerAccess;
 use meridian_proto::peer::v1::CommandResult;
 use meridian_raft::WRITE_OVERDUE;
 use meridian_telemetry::chat_trace::ChatTracer;
@@ -18,7 +19,6 @@ use tracing::{Instrument as _, Span, field};
 
 use super::error::WriteError;
 use super::{Driver, WRITE_TIMEOUT};
-use crate::command_trace::find_named_chat;
 use crate::convert::command::{self, RequestKey};
 use crate::overload::{CallSource, FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::prepare::prepare_command;
@@ -31,6 +31,8 @@ pub struct WriteOrigin {
     pub source: Option<CallSource>,
     /// True for visitors, who are served after staff.
     pub visitor: bool,
+    /// The limits of the caller's credential, which the core checks.
+    pub access: CallerAccess,
     /// The party whose budget pays for a visitor's text.
     pub budget_scope: BudgetScope,
     /// The caller's W3C trace context, or empty.
@@ -132,7 +134,8 @@ impl Driver {
         request.digest = prepared.request_digest(&request);
 
         let span = open_write_span(&request, &actor, prepared.command());
-        match ChatTracer::get().zip(find_named_chat(prepared.command())) {
+        // A write that names no chat stays in its caller's trace, and its chats link to it.
+        match ChatTracer::get().zip(prepared.command().find_named_chat()) {
             Some((tracer, chat)) => tracer.adopt_span(&span, chat.as_str(), &origin.traceparent),
             None => traces::set_parent(&span, &origin.traceparent),
         }
@@ -172,6 +175,7 @@ impl Driver {
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = traces::traceparent(&Span::current());
         let bytes = command::encode(UtcTime::EPOCH, request, actor, &traceparent, command);
+        let bytes = command::append_access(bytes, &origin.access);
         // Other writes hold their permits longer while the clients' runtime lags. That keeps a
         // flood in the fair queue, and out of the runtime's own queue.
         let batch_permit = permit.take_if(|_| is_conversation_write(command));

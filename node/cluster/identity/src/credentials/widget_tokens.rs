@@ -5,13 +5,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_core::ids::ContactId;
+use meridian_core::model::scope::{AccessHolder, hash_recipient};
 use meridian_core::state::{Chat, State};
 use meridian_time::UtcTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::visitor_tokens::{VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value};
-use crate::address::normalize_address;
 use crate::contact_id::browser_namespace;
 
 /// Prefix of browser tokens.
@@ -114,11 +114,17 @@ impl LinkToken {
     pub fn was_sent_to(&self, address: &str) -> bool {
         self.address == digest_recipient(&self.chat, address)
     }
+
+    /// Returns the link's holder, whose address the core compares with the chat's.
+    pub fn to_holder(&self) -> AccessHolder {
+        // Only a node can sign a token, so its digest always decodes.
+        AccessHolder::Recipient(URL_SAFE_NO_PAD.decode(&self.address).unwrap_or_default())
+    }
 }
 
 /// Returns the digest that ties an emailed link to its recipient without showing the address.
 pub fn digest_recipient(chat: &str, address: &str) -> String {
-    digest_pair(chat, &normalize_address(address))
+    URL_SAFE_NO_PAD.encode(&hash_recipient(chat, address)[..DIGEST_BYTES])
 }
 
 fn digest_pair(salt: &str, value: &str) -> String {

@@ -33,6 +33,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
         at,
         request_id: Some("r".into()),
         request_digest: [0; 32],
+        access: Default::default(),
         actor: "agent:anna".into(),
         command: Command::AcceptOffer {
             agent: "anna".into(),

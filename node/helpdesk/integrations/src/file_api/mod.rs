@@ -228,6 +228,7 @@ impl FileService for FileHandler {
         }
         let origin = WriteOrigin {
             visitor: !caller.participant.person.is_staff(),
+            access: caller.to_personal_access(),
             ..origin
         };
         let actor = Actor::new("chat", chat.as_str());

@@ -170,7 +170,8 @@ impl State {
     )]
     fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
         validate_request(stamped)?;
-        self.check_scope(&stamped.command)?;
+        self.check_scope(stamped)?;
+        self.check_access(&stamped.access, &stamped.command)?;
         self.check_helpdesk_authority(&stamped.command)?;
 
         let actor = &stamped.actor;

@@ -5,6 +5,7 @@
 //!
 //! - [`apply`] executes a command, and lists the steps that follow each one.
 //! - `retries` gives every copy of a request the verdict of the first.
+//! - [`access`] rejects a command that its caller's credential does not cover.
 //! - `edit` has every way to change a chat or an agent, and lists what follows an edit.
 //! - [`offers`] turns the router's decisions into offers, and lets agents pull mail.
 //! - `agents` has sessions, presence, breaks and load.
@@ -16,6 +17,7 @@
 //! - [`explain`] gives the reasons for decisions, and estimates.
 //! - [`invariants`] checks the result.
 
+pub mod access;
 pub mod admin;
 mod agents;
 pub mod apply;

@@ -1,4 +1,4 @@
-//! The commands with which an agent's session acts on one chat.
+//! Finds the chat that a command concerns, and the agent's session that acts on it.
 
 use super::Command;
 use crate::ids::{AgentId, ChatId, Epoch};
@@ -26,6 +26,56 @@ macro_rules! match_chat_actions {
 }
 
 impl Command {
+    /// Returns the one chat that the command names.
+    pub fn find_named_chat(&self) -> Option<&ChatId> {
+        match self {
+            Self::StartChat(new) => Some(&new.chat),
+            Self::FollowUpChat(follow_up) => Some(&follow_up.new.chat),
+            Self::SendMessages(batch) => Some(&batch.chat),
+            Self::RecordTranslations(batch) => Some(&batch.chat),
+            Self::RecordFeedback(feedback) => Some(&feedback.chat),
+            Self::AnswerTurn(answer) => Some(&answer.chat),
+            Self::RemoveMessage { row, .. } => Some(&row.chat),
+            Self::RedactChat(redaction) => Some(&redaction.chat),
+            Self::BlockVisitor(block) => Some(&block.chat),
+            Self::AdoptChat(adoption) => Some(&adoption.chat),
+            Self::LeaveChat { chat, .. }
+            | Self::ChooseLanguage { chat, .. }
+            | Self::AcceptOffer { chat, .. }
+            | Self::DeclineOffer { chat, .. }
+            | Self::EndChat { chat, .. }
+            | Self::DismissChat { chat, .. }
+            | Self::FinishWrapUp { chat, .. }
+            | Self::TransferChat { chat, .. }
+            | Self::RequestAssist { chat, .. }
+            | Self::VisitorSeen { chat, .. }
+            | Self::VisitorGone { chat, .. }
+            | Self::RequestCallBack { chat, .. }
+            | Self::SetPending { chat, .. }
+            | Self::TakeChat { chat, .. }
+            | Self::DecideHandover { chat, .. }
+            | Self::MarkTyping { chat, .. }
+            | Self::PostponeHandover { chat, .. }
+            | Self::CorrectLanguage { chat, .. }
+            | Self::SetTags { chat, .. }
+            | Self::CloseChat { chat, .. }
+            | Self::Escalate { chat, .. }
+            | Self::ResolveEscalation { chat, .. }
+            | Self::Supervise { chat, .. }
+            | Self::MoveChat { chat, .. }
+            | Self::EmailTranscript { chat, .. }
+            | Self::SendVerificationCode { chat, .. }
+            | Self::VerifyEmail { chat, .. }
+            | Self::BounceEmail { chat, .. }
+            | Self::FailTurn { chat, .. }
+            | Self::RequestPerson { chat, .. }
+            | Self::UpdateContact { chat, .. }
+            | Self::UnblockVisitor { chat, .. }
+            | Self::RewriteClosedChat { chat, .. } => Some(chat),
+            _ => None,
+        }
+    }
+
     /// Returns the agent if the command takes a click or a key of theirs. A desk opens sessions and
     /// marks messages as read by itself.
     pub(crate) fn find_acting_agent(&self) -> Option<&AgentId> {

@@ -43,7 +43,7 @@ use crate::model::outbox::{AttemptReport, DeliveryId};
 use crate::model::quality::ChatFeedback;
 use crate::model::redaction::Redaction;
 use crate::model::roster::{RosterEntry, RosterKey};
-use crate::model::scope::SessionScope;
+use crate::model::scope::{CallerAccess, SessionScope};
 use crate::model::translation::TranslationBatch;
 use crate::model::turn::DismissalReason;
 use crate::model::*;
@@ -66,6 +66,8 @@ pub struct StampedCommand {
     /// The caller, for the audit log: agent and session, visitor, chat, operator or node. At most
     /// [`crate::limits::ACTOR_BYTES_MAX`] bytes. Request ids are scoped to the actor.
     pub actor: Actor,
+    /// The limits of the caller's credential.
+    pub access: CallerAccess,
     /// The command.
     pub command: Command,
 }
@@ -79,6 +81,7 @@ impl StampedCommand {
             request_id: None,
             request_digest: [0; 32],
             actor: actor.into(),
+            access: CallerAccess::default(),
             command,
         }
     }

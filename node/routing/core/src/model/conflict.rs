@@ -26,6 +26,12 @@ pub enum Conflict {
     #[error("this request was rejected before; to try again, give it a new request id")]
     RequestRejectedBefore,
 
+    // Access.
+    #[error("this is not your chat")]
+    ForeignChat,
+    #[error("you do not supervise this chat's queue")]
+    NotSupervisor,
+
     // The start and the course of a chat.
     /// The proposer's view of the contact is stale. It may read the contact again and retry.
     #[error("the contact has changed; retry")]

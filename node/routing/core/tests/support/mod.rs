@@ -31,6 +31,7 @@ use meridian_core::model::conversation::{ConversationEntry, EntryList};
 use meridian_core::model::effect::*;
 use meridian_core::model::event::Event;
 use meridian_core::model::nodes::JoinToken;
+use meridian_core::model::scope::CallerAccess;
 use meridian_core::model::*;
 use meridian_core::state::State;
 use meridian_time::{Millis, UtcTime};
@@ -98,10 +99,16 @@ pub fn instant(text: &str) -> UtcTime {
 impl Play {
     /// Applies one command at the present time.
     pub fn apply(&mut self, request_id: &str, command: Command) -> Outcome {
-        self.apply_as("script", request_id, command)
+        self.apply_as("script", CallerAccess::default(), request_id, command)
     }
 
-    fn apply_as(&mut self, actor: &str, request_id: &str, command: Command) -> Outcome {
+    fn apply_as(
+        &mut self,
+        actor: &str,
+        access: CallerAccess,
+        request_id: &str,
+        command: Command,
+    ) -> Outcome {
         self.index += 1;
         let stamped = StampedCommand {
             index: self.index,
@@ -109,6 +116,7 @@ impl Play {
             request_id: non_empty(request_id),
             request_digest: digest(&command),
             actor: actor.into(),
+            access,
             command,
         };
         let stamped = self.codec.map_or(stamped.clone(), |codec| codec(stamped));
@@ -572,6 +580,7 @@ impl Play {
         let named = |name: &str| args.named.get(name).copied();
         let outcome = self.apply_as(
             named("by").unwrap_or("script"),
+            args.access(),
             named("id").unwrap_or_default(),
             command,
         );

@@ -44,6 +44,27 @@ impl<'a> Args<'a> {
         let is_given = self.named.contains_key("scope");
         is_given.then_some(scope::SessionScope { queues })
     }
+    /// Parses the limits of a caller: `key=QUEUES`, and `as=supervisor:NAME`, `as=agent:ID`,
+    /// `as=contact:ID` or `as=link:CHAT:ADDRESS`.
+    pub fn access(&self) -> scope::CallerAccess {
+        use scope::AccessHolder;
+        let holder = self.named.get("as").map(|text| match text.split_once(':') {
+            Some(("supervisor", name)) => AccessHolder::Supervisor(name.into()),
+            Some(("agent", id)) => AccessHolder::Agent(id.into()),
+            Some(("contact", id)) => AccessHolder::Contact(id.into()),
+            Some(("link", rest)) => {
+                let (chat, address) = rest.split_once(':').expect("a chat and an address");
+                AccessHolder::Recipient(scope::hash_recipient(chat, address).to_vec())
+            }
+            _ => panic!("unknown holder '{text}'"),
+        });
+        let queues = self.list("key").into_iter().map(Into::into).collect();
+        let has_key = self.named.contains_key("key");
+        scope::CallerAccess {
+            scope: has_key.then_some(scope::SessionScope { queues }),
+            holder,
+        }
+    }
     pub fn text<T: From<&'a str>>(&self, name: &str) -> Option<T> {
         non_empty(*self.named.get(name)?)
     }

@@ -63,11 +63,12 @@ impl ContactHandler {
         &self,
         request: Request<api::BlockVisitorRequest>,
     ) -> Result<api::BlockVisitorResponse, Status> {
-        let origin = origin_of(&request);
+        let mut origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
         let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
         let caller = BlockCaller::identify(principal, request.staff)?;
+        origin.access = caller.chat_caller.to_access();
         let duration_ms = read_duration("duration", request.duration, BLOCK_MS)?;
 
         // A lagging replica would miss a sign-in, and block the browser alone.
@@ -112,11 +113,12 @@ impl ContactHandler {
         &self,
         request: Request<api::UnblockVisitorRequest>,
     ) -> Result<api::UnblockVisitorResponse, Status> {
-        let origin = origin_of(&request);
+        let mut origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
         let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
         let caller = BlockCaller::identify(principal, request.staff)?;
+        origin.access = caller.chat_caller.to_personal_access();
         let chat = ChatId::from(request.chat_id);
 
         self.driver.wait_linearizable().await?;

@@ -21,7 +21,7 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::contact::reader_contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::prepare::prepare_command;
-use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_engine::rewrite::rewrite_for_caller;
 use meridian_integrations::Integrations;
 use meridian_integrations::email::service::EmailHandler;
 use meridian_integrations::language::{VisitorWords, revise_language};
@@ -104,7 +104,7 @@ impl ContactHandler {
             copy.replace_details(details);
         };
 
-        if !rewrite_closed_chat(&self.driver, id, edit).await? {
+        if !rewrite_for_caller(&self.driver, &origin.access, id, edit).await? {
             let actor = Actor::new("contact", id.as_str());
             self.driver
                 .write(key.clone(), actor, origin.clone(), command)
@@ -229,13 +229,14 @@ impl ContactService for ContactHandler {
         &self,
         request: Request<UpdateContactRequest>,
     ) -> Result<Response<UpdateContactResponse>, Status> {
-        let origin = origin_of(&request);
+        let mut origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
         let key = request_key(&request.request_id, &request)?;
         let id = request.chat_id.as_str().into();
         let (caller, chat) =
             authorize_staff_read(&self.driver, principal, request.staff.clone(), id).await?;
+        origin.access = caller.to_personal_access();
 
         let change = parse_change(request)?;
         build_command(&chat, change.clone())

@@ -36,7 +36,7 @@ pub(super) async fn follow_up_chat(
     request: Request<FollowUpChatRequest>,
 ) -> Result<FollowUpChatResponse, Status> {
     let driver: &Driver = &handler.driver;
-    let origin = origin_of(&request);
+    let mut origin = origin_of(&request);
     let principal = principal_of(&request);
     let request = request.into_inner();
     let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
@@ -51,6 +51,7 @@ pub(super) async fn follow_up_chat(
     driver.wait_linearizable().await?;
     let view_index = driver.state().meta().index;
     let caller = ChatCaller::identify(principal, Some(staff))?.allow_lookup();
+    origin.access = caller.to_access();
     let closed = caller
         .authorize_original(driver, request.chat_id.into())
         .await?;

@@ -97,8 +97,12 @@ impl ConversationService for ConversationHandler {
         request: Request<SendMessagesRequest>,
     ) -> Result<Response<SendMessagesResponse>, Status> {
         let caller = caller_of(&request, &request.get_ref().staff)?;
+        let origin = WriteOrigin {
+            access: caller.to_access(),
+            ..origin_of(&request)
+        };
         let receipt = self
-            .append_messages(caller, origin_of(&request), request.into_inner())
+            .append_messages(caller, origin, request.into_inner())
             .await?;
         Ok(Response::new(SendMessagesResponse {
             last_sequence: receipt.last_sequence,
@@ -184,6 +188,7 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let origin = WriteOrigin {
             visitor: !caller.participant.person.is_staff(),
+            access: caller.to_access(),
             ..origin_of(&request)
         };
         let newest_number = self

@@ -16,7 +16,7 @@ use meridian_core::state::State;
 use meridian_engine::RULES;
 use meridian_engine::apply_watch::STUCK_AFTER;
 use meridian_engine::convert::{command, history};
-use meridian_engine::refusal::{find_named_chat, list_fingerprints};
+use meridian_engine::refusal::list_fingerprints;
 use meridian_raft::backup::OfflineStore;
 use meridian_time::{Millis, UtcTime};
 
@@ -236,7 +236,8 @@ impl PoisonRecovery {
         );
 
         let chats = self.kept.state.chats();
-        if let Some(chat) = find_named_chat(&entry.command).filter(|id| chats.contains_key(*id)) {
+        let named = entry.command.find_named_chat();
+        if let Some(chat) = named.filter(|id| chats.contains_key(*id)) {
             self.summary += &format!(" It concerns chat '{chat}'.");
         }
     }

@@ -345,9 +345,10 @@ impl EmailHandler {
         command: Command,
     ) -> Result<Answer, Status> {
         let actor = Actor::new("email", "reply");
-        let written = self
-            .driver
-            .write(key, actor, caller.origin.clone(), command);
+        // An email takes several writes, and must arrive whole even if its chat moves meanwhile.
+        let mut origin = caller.origin.clone();
+        origin.access = Default::default();
+        let written = self.driver.write(key, actor, origin, command);
         Ok(written.await?.answer)
     }
 }

@@ -13,7 +13,7 @@
 //! - Hiding offers in the stream. The customer would wait for an offer that nobody sees.
 //! - Excluding the agent from each chat. They would still count as staff of its queue.
 
-use crate::command::Command;
+use crate::command::StampedCommand;
 use crate::ids::*;
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
@@ -21,14 +21,15 @@ use crate::model::scope::SessionScope;
 use crate::state::State;
 
 impl State {
-    /// Rejects an agent's action on a chat outside their session's scope. Some actions need no
-    /// owner, such as taking a chat or resuming one that they parked in an earlier session.
-    pub(in crate::behaviour) fn check_scope(&self, command: &Command) -> Result<(), Reject> {
-        let Some(action) = command.find_chat_action() else {
+    /// Rejects an agent's action on a chat outside the scope of their session or their key. Some
+    /// actions need no owner, such as taking a chat or resuming one from an earlier session.
+    pub(in crate::behaviour) fn check_scope(&self, stamped: &StampedCommand) -> Result<(), Reject> {
+        let Some(action) = stamped.command.find_chat_action() else {
             return Ok(());
         };
         let chat = self.chats.get(action.chat);
-        if chat.is_none_or(|chat| self.is_in_scope(chat, action.agent)) {
+        let key = stamped.access.scope.as_ref();
+        if chat.is_none_or(|c| self.is_in_scope(c, action.agent) && self.covers_chat(key, c)) {
             return Ok(());
         }
 

@@ -55,8 +55,8 @@ impl State {
     /// the revision of an older one, and `view_index` shows that it is still the newest.
     pub(in crate::behaviour) fn put_ticket(&mut self, new: &NewChat) -> Result<Answer, Reject> {
         let stated = new.visit.ticket.as_deref().cloned().unwrap_or_default();
-        let chats = self.chats_of_reference(new.visit.reference.or_empty());
-        let known = chats.max_by_key(|chat| chat.rank_as_newest()).cloned();
+        let reference = new.visit.reference.or_empty();
+        let known = self.find_newest_ticket(reference).cloned();
 
         if let Some(known) = &known
             && let Some(stale) = known.check_revision(stated.revision).err()
@@ -81,6 +81,12 @@ impl State {
             }
             previous => self.start_ticket(previous, new, &stated),
         }
+    }
+
+    /// Returns the newest of a reference's chats in the state, which takes the next statement.
+    pub(in crate::behaviour) fn find_newest_ticket(&self, reference: &str) -> Option<&Arc<Chat>> {
+        let chats = self.chats_of_reference(reference);
+        chats.max_by_key(|chat| chat.rank_as_newest())
     }
 
     /// Checks that a ticket is only in the history, so that its record there may take a new

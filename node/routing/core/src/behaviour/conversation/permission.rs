@@ -8,9 +8,9 @@
 //! | other open phases | messages | | messages, notes | notes |
 //! | recently closed | | the last agent: notes | | |
 //!
-//! The people who serve an open chat's queue may add notes too, and so may supervisors. The
-//! proposer checks that a supervisor is one of that queue. Its former owners may add notes unless
-//! the queue is restricted. An external chat takes only notes.
+//! The people who serve an open chat's queue may add notes too, and so may its supervisors,
+//! whom [`crate::behaviour::access`] checks. Its former owners may add notes unless the queue is
+//! restricted. An external chat takes only notes.
 #![deny(
     clippy::wildcard_enum_match_arm,
     clippy::match_wildcard_for_single_variants
