@@ -444,7 +444,14 @@ impl PrivacyService for PrivacyHandler {
         for some in chats.chunks(ERASED_CHATS_MAX) {
             let visitors: BTreeSet<_> =
                 some.iter().filter_map(|id| selection[id].clone()).collect();
+            let mut tickets = Vec::new();
+            for id in some {
+                let chat = self.driver.history().find_chat(id).await?;
+                tickets.extend(chat.and_then(|chat| chat.to_erased_ticket()));
+            }
+
             let command = Command::EraseChats {
+                tickets,
                 chats: some.to_vec(),
                 visitors: visitors.into_iter().collect(),
             };

@@ -1,7 +1,7 @@
 //! The ticket service, by which another helpdesk states its tickets.
 //!
 //! The core compares a statement with the chats that it holds. A ticket that closed long ago is
-//! only in the history, so this handler compares that one.
+//! only in the history, and so is the revision of an erased one, so this handler compares those.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Actor, ContactId, OrEmpty, non_empty};
 use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::{Answer, Reject, UnmetPreference};
-use meridian_core::model::ticket::{Ticket, TicketStatus};
+use meridian_core::model::ticket::{Ticket, TicketStatus, check_newer};
 use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
@@ -89,12 +89,13 @@ impl PutCall<'_> {
         let view_index = self.driver.state().meta().index;
         let stored = self.find_stored().await?;
         let stored = stored.as_deref();
+        let revision = self.find_revision(stored).await?;
 
         if self.request.revision == 0 {
-            return Ok(Some(self.build_response(stored, Vec::new())));
+            return Ok(Some(self.build_response(stored, revision, Vec::new())));
         }
-        if let Some(stale) = stored.and_then(|c| c.check_revision(self.request.revision).err()) {
-            return Ok(Some(self.build_response(stored, vec![stale])));
+        if let Err(stale) = check_newer(self.request.revision, revision) {
+            return Ok(Some(self.build_response(stored, revision, vec![stale])));
         }
         let Some((mut new, mut ignored)) = self.build_statement(stored)? else {
             return Ok(Some(PutTicketResponse::default()));
@@ -110,7 +111,7 @@ impl PutCall<'_> {
         let current = self.find_stored().await?;
         let revision = current.as_ref().map_or(0, |chat| chat.find_revision());
         Ok((revision >= self.request.revision)
-            .then(|| self.build_response(current.as_deref(), ignored)))
+            .then(|| self.build_response(current.as_deref(), revision, ignored)))
     }
 
     /// Returns the ticket's newest chat. Fails if the caller's key does not cover its queue.
@@ -120,6 +121,18 @@ impl PutCall<'_> {
             Some(chat) if !self.principal.covers_queue(chat.queue.as_str()) => Err(foreign_chat()),
             found => Ok(found),
         }
+    }
+
+    /// Returns the revision that a statement must exceed, also if its chat was erased.
+    async fn find_revision(&self, stored: Option<&Chat>) -> Result<u64, Status> {
+        let revision = stored.map_or(0, Chat::find_revision);
+        // An open ticket has outranked all its earlier chats.
+        if revision > 0 && stored.is_some_and(|chat| !chat.has_ended()) {
+            return Ok(revision);
+        }
+
+        let history = self.driver.history();
+        Ok(revision.max(history.read_erased_revision(&self.reference).await?))
     }
 
     /// Converts the request, and lists the values that it ignores. Returns `None` for the close of
@@ -237,10 +250,21 @@ impl PutCall<'_> {
     fn build_response(
         &self,
         chat: Option<&Chat>,
+        revision: u64,
         ignored: Vec<UnmetPreference>,
     ) -> PutTicketResponse {
+        let stored = chat.map(|chat| ticket_to_api(&self.driver.state(), chat));
+        // A backend counts on from the revision that it reads, so an erased ticket shows its own.
+        let erased = (revision > 0).then(|| api::Ticket {
+            reference: self.request.reference.clone(),
+            status: api::TicketStatus::Closed.into(),
+            ..api::Ticket::default()
+        });
+
         PutTicketResponse {
-            ticket: chat.map(|chat| ticket_to_api(&self.driver.state(), chat)),
+            ticket: stored
+                .or(erased)
+                .map(|ticket| api::Ticket { revision, ..ticket }),
             ignored: ignored.into_iter().map(ignored_to_api).collect(),
         }
     }

@@ -114,6 +114,7 @@ pub(super) const ROWS: &[Row] = &[
     row(1, any, |source, s| Command::EraseChats {
         chats: vec![s.chat],
         visitors: source.vec_of(1, |s| s.choose(&VISITORS).into()),
+        tickets: Vec::new(),
     }),
     row(1, any, |source, _| Command::RewriteClosedChat {
         chat: gen_chat_id(source),

@@ -2,6 +2,7 @@
 
 use meridian_core::ids::{ChatId, ContactId};
 use meridian_core::model::retention::{ArchivePlan, QueueRetention, Shortening};
+use meridian_core::model::ticket::ErasedTicket;
 use meridian_core::state::Chat;
 use meridian_identity::address::normalize_address;
 use meridian_proto::log::v1 as log;
@@ -14,6 +15,8 @@ use super::stored::*;
 pub const TOMBSTONE_PREFIX: u8 = b'x';
 /// Key prefix of the rows that mark redacted chats. Their older archive copies must be deleted.
 pub const REDACTED_PREFIX: u8 = b'r';
+/// Key prefix of the rows that keep the revisions of erased tickets.
+pub const ERASED_TICKET_PREFIX: u8 = b't';
 /// Key prefix of the entries of all chats.
 pub const ENTRY_PREFIX: u8 = b'm';
 const VISITOR_DIGEST_BYTES: usize = 16;
@@ -91,6 +94,29 @@ pub fn redacted_key(chat: &ChatId) -> Vec<u8> {
     [&[REDACTED_PREFIX], chat.as_str().as_bytes()].concat()
 }
 
+/// Returns the key prefix of the rows of one erased ticket, given the hash of its reference.
+pub fn erased_ticket_prefix(reference_hash: &[u8]) -> Vec<u8> {
+    [&[ERASED_TICKET_PREFIX], reference_hash].concat()
+}
+
+/// Returns the key of an erased ticket's row. The value is empty. Each revision has a row of its
+/// own, so the chats of a ticket may be erased in any order.
+pub fn erased_ticket_key(ticket: &ErasedTicket) -> Vec<u8> {
+    let prefix = erased_ticket_prefix(&ticket.reference_hash);
+    [&prefix[..], &ticket.revision.to_be_bytes()].concat()
+}
+
+/// Returns the erased ticket whose row has this history key.
+pub fn parse_erased_ticket(key: &[u8]) -> Option<ErasedTicket> {
+    let (hash, revision) = key
+        .strip_prefix(&[ERASED_TICKET_PREFIX])?
+        .split_last_chunk()?;
+    Some(ErasedTicket {
+        reference_hash: hash.try_into().ok()?,
+        revision: u64::from_be_bytes(*revision),
+    })
+}
+
 /// Converts a part of a key to a chat id.
 pub fn parse_chat_id(bytes: &[u8]) -> ChatId {
     String::from_utf8_lossy(bytes).as_ref().into()
@@ -107,6 +133,7 @@ pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
     Some(parse_chat_id(id))
 }
 
+convert_record! { ErasedTicket as log::ErasedTicket { reference_hash, revision } }
 convert_record! { QueueRetention as log::QueueRetention { days, first_day, removal_day } }
 convert_record! { Shortening as log::Shortening { former_days, days, starts_on } }
 

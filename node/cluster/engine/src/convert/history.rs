@@ -30,6 +30,7 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         version,
         record,
         erased,
+        erased_tickets,
         rewritten,
         redacted,
         received,
@@ -45,7 +46,10 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
     let marks = redacted
         .iter()
         .map(|chat| (archive::redacted_key(chat), Vec::new()));
-    let chats = chats.chain(tombstones).chain(marks);
+    let revisions = erased_tickets
+        .iter()
+        .map(|ticket| (archive::erased_ticket_key(ticket), Vec::new()));
+    let chats = chats.chain(tombstones).chain(marks).chain(revisions);
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
     let entries = entries.iter().map(conversation::encode_row);
@@ -215,6 +219,7 @@ pub fn check_record(key: &[u8], value: &[u8]) -> Result<(), CodecError> {
             archive::OWNER_PREFIX
             | archive::TOMBSTONE_PREFIX
             | archive::REDACTED_PREFIX
+            | archive::ERASED_TICKET_PREFIX
             | channel::DIGEST_PREFIX,
         ) => Ok(()),
         _ => Err(CodecError::Missing("the kind of the record")),

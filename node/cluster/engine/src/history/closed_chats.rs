@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use meridian_core::ids::{ChatId, ContactId};
 use meridian_core::model::retention::day_of;
+use meridian_core::model::ticket::hash_reference;
 use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1::CopyChatsRequest;
@@ -20,7 +21,8 @@ use super::series::copy_records;
 use super::{HistoryError, HistoryReader};
 use crate::convert::archive::{
     OWNER_PREFIX, TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_reference, digest_visitor,
-    entries_prefix, owner_prefix, parse_chat_id, tombstone_key,
+    entries_prefix, erased_ticket_prefix, owner_prefix, parse_chat_id, parse_erased_ticket,
+    tombstone_key,
 };
 use crate::convert::history;
 
@@ -97,6 +99,19 @@ impl HistoryReader {
 
         let chats = closed.into_iter().map(Arc::new).chain(recent);
         Ok(chats.max_by_key(|chat| chat.rank_as_newest()))
+    }
+
+    /// Returns the highest revision that an erased chat of a `NAMESPACE:REFERENCE` had, or 0.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn read_erased_revision(&self, reference: &str) -> Result<u64, HistoryError> {
+        let prefix = erased_ticket_prefix(&hash_reference(reference));
+        let rows = self.with_history_view(move |view| view.read_rows(&prefix, &[], usize::MAX));
+        let rows = rows.await?;
+
+        let erased = rows.keys().filter_map(|key| parse_erased_ticket(key));
+        Ok(erased.map(|ticket| ticket.revision).max().unwrap_or(0))
     }
 
     async fn read_owned_chats(

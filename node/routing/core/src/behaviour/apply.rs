@@ -47,6 +47,7 @@ use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
 use crate::model::handover::HandoverNotes;
 use crate::model::nodes::LeadershipPin;
+use crate::model::ticket::ErasedTicket;
 use crate::state::index::Deadline;
 use crate::state::{Chat, EntityKey, State};
 
@@ -73,6 +74,8 @@ pub struct Outcome {
     pub record: Option<AuditEntry>,
     /// Chats to mark as erased in the history, each with the log index.
     pub erased: Vec<(ChatId, u64)>,
+    /// The revisions of erased tickets, to write to the history.
+    pub erased_tickets: Vec<ErasedTicket>,
     /// The encoded record of an evicted chat, to write to the history.
     pub rewritten: Option<Vec<u8>>,
     /// The chat to mark as redacted in the history.
@@ -409,7 +412,11 @@ impl State {
             Command::SetEmailNode { node, sends } => self.set_email_node(*node, *sends),
             Command::MarkRead(marks) => self.mark_read(marks),
             Command::ArchiveChats { before } => self.plan_archive_run(*before),
-            Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),
+            Command::EraseChats {
+                chats,
+                visitors,
+                tickets,
+            } => self.erase_chats(chats, visitors, tickets),
             Command::UpdateContact {
                 chat,
                 change,
@@ -662,6 +669,7 @@ impl State {
             version: work.version,
             record: work.record,
             erased: work.erased,
+            erased_tickets: work.erased_tickets,
             rewritten: work.rewritten,
             redacted: work.redacted,
             received: work.received,

@@ -294,6 +294,7 @@ mod tests {
         let erase = Command::EraseChats {
             chats: vec!["c1".into()],
             visitors: vec!["v1".into()],
+            tickets: Vec::new(),
         };
         assert_eq!(apply_request(&mut state, "operator", "erase", erase), None);
         let kept = state.rejections.by_number().values();

@@ -44,6 +44,7 @@ use crate::model::quality::ChatFeedback;
 use crate::model::redaction::Redaction;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::scope::{CallerAccess, SessionScope};
+use crate::model::ticket::ErasedTicket;
 use crate::model::translation::TranslationBatch;
 use crate::model::turn::DismissalReason;
 use crate::model::*;
@@ -542,6 +543,8 @@ pub enum Command {
         chats: Vec<ChatId>,
         /// Their visitors, whose last agents are forgotten.
         visitors: Vec<ContactId>,
+        /// The tickets among them. The proposer reads them, because the core has no rows.
+        tickets: Vec<ErasedTicket>,
     },
     /// Queues an email with a code for a chat's address.
     SendVerificationCode {

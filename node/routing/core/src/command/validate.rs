@@ -55,9 +55,14 @@ impl Command {
                 check_length("browser", browser.as_str(), 1, CONTACT_ID_BYTES_MAX)
             }
             Self::RewriteClosedChat { chat, .. } => chat_id(chat),
-            Self::EraseChats { chats, visitors } => {
+            Self::EraseChats {
+                chats,
+                visitors,
+                tickets,
+            } => {
                 check_count("chats", chats.len(), 1, ERASED_CHATS_MAX)?;
                 check_count("visitors", visitors.len(), 0, ERASED_CHATS_MAX)?;
+                check_count("tickets", tickets.len(), 0, ERASED_CHATS_MAX)?;
                 for visitor in visitors {
                     check_length("visitor_id", visitor.as_str(), 0, CONTACT_ID_BYTES_MAX)?;
                 }

@@ -34,6 +34,7 @@ use crate::model::language::ResolvedLanguage;
 use crate::model::roster::Roster;
 use crate::model::service_level::{MinuteStats, Statistics};
 use crate::model::team_session::TeamSession;
+use crate::model::ticket::ErasedTicket;
 use crate::model::validate::unknown_object;
 use crate::model::*;
 use crate::state::accounts::Accounts;
@@ -98,6 +99,7 @@ pub(crate) struct PendingWork {
     pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,
     pub(crate) erased: Vec<(ChatId, u64)>,
+    pub(crate) erased_tickets: Vec<ErasedTicket>,
     pub(crate) rewritten: Option<Vec<u8>>,
     pub(crate) redacted: Option<ChatId>,
     pub(crate) received: Option<(MessageDigest, UtcTime)>,

@@ -526,6 +526,7 @@ impl Play {
             "erase" => Command::EraseChats {
                 chats: args.words[1..].iter().map(|id| (*id).into()).collect(),
                 visitors: Vec::new(),
+                tickets: Vec::new(),
             },
             "settime" => Command::SetTime {
                 to: instant(args.word(1)),

@@ -96,6 +96,7 @@ pub(super) fn erase_from_state(
         let command = Command::EraseChats {
             chats: chats.to_vec(),
             visitors: visitors.cloned().collect(),
+            tickets: Vec::new(),
         };
         let outcome = apply_offline(&mut state, actor, command);
         edits.history.extend(history::encode_outcome(&outcome));

@@ -163,7 +163,10 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         }
         (&EVENT_PREFIX, rest) => (number(rest)? <= then.meta().last_event).then(|| value.to_vec()),
         // Going back in time does not undo an erasure.
-        (&(archive::TOMBSTONE_PREFIX | archive::REDACTED_PREFIX), _) => Some(value.to_vec()),
+        (
+            &(archive::TOMBSTONE_PREFIX | archive::REDACTED_PREFIX | archive::ERASED_TICKET_PREFIX),
+            _,
+        ) => Some(value.to_vec()),
         (&history::CLUSTER_ORIGIN_PREFIX, _) => {
             let origin = history::decode_cluster_origin(value).ok()?;
             (origin.log_index <= then.meta().index).then(|| value.to_vec())

@@ -96,6 +96,46 @@ async fn revisions_count_after_a_closed_ticket_has_left_the_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_erased_ticket_returns_only_with_a_later_revision() {
+    let fixture = start_with_teams().await;
+    let operator = fixture.json_caller("operator", json!({}));
+
+    for kind in ["open", "closed", "evicted", "reopened"] {
+        let fields = json!({"reference": kind, "queueId": "q", "status": OPEN, "topic": "secret"});
+        let helpdesk = fixture.json_caller("visitor", fields);
+        if kind == "reopened" {
+            helpdesk.put_ticket(2, json!({"status": CLOSED})).await;
+        }
+        let is_closed = matches!(kind, "closed" | "evicted");
+        let last = json!({"status": if is_closed { CLOSED } else { OPEN }});
+        let erased = helpdesk.put_ticket(5, last).await["ticket"]["chatId"].take();
+        if kind == "evicted" {
+            fixture.evict_closed_chats().await;
+        }
+        let erasure = json!({"chatId": erased});
+        operator
+            .call_ok("PrivacyService/EraseVisitor", erasure)
+            .await;
+
+        let received = || fixture.node.driver().state().meta().totals.received;
+        let before = received();
+        for (revision, status) in [(0, OPEN), (3, OPEN), (5, OPEN), (5, CLOSED)] {
+            let put = helpdesk
+                .put_ticket(revision, json!({"status": status}))
+                .await;
+            assert_eq!(put["ticket"]["revision"], "5", "{kind}: {put}");
+            assert_eq!(put["ticket"]["status"], CLOSED);
+            assert_eq!(put["ticket"]["chatId"].is_null(), kind != "reopened");
+            assert_eq!(put["ignored"][0]["field"] == "revision", revision > 0);
+        }
+        assert_eq!(received(), before, "{kind}");
+
+        let later = helpdesk.put_ticket(6, json!({})).await;
+        assert_eq!(later["ticket"]["status"], OPEN);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_key_puts_only_the_tickets_of_its_queues() {
     let fixture = start_with_teams().await;
     put_queue(&fixture, json!({"id": "other", "external": true})).await;

@@ -45,7 +45,7 @@ macro_rules! match_command {
             PauseDeliveries(PauseDeliveries) { paused }
             SetEmailNode(SetEmailNode) { node, sends }
             ArchiveChats(ArchiveChats) { before }
-            EraseChats(EraseChats) { chats, visitors }
+            EraseChats(EraseChats) { chats, visitors, tickets }
             UnblockVisitor(ChatRef) { chat }
             RevokeBrowser(RevokeBrowser) { browser }
             RewriteClosedChat(RewriteClosedChat) { chat, queue, record, ticket }

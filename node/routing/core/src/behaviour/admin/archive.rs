@@ -12,6 +12,7 @@ use crate::model::event::Fact;
 use crate::model::retention::{
     EXPIRY_STEP_DAYS, LOG_DAYS, Shortening, Shortenings, day_of, find_days_in_force, find_start_day,
 };
+use crate::model::ticket::ErasedTicket;
 use crate::model::{Party, Queue};
 use crate::state::{CachedRequest, State};
 
@@ -148,6 +149,7 @@ impl State {
         &mut self,
         chats: &[ChatId],
         visitors: &[ContactId],
+        tickets: &[ErasedTicket],
     ) -> Result<Answer, Reject> {
         let chats: BTreeSet<&ChatId> = chats.iter().collect();
         let known: Vec<_> = chats
@@ -184,6 +186,12 @@ impl State {
                 .remove(chat, &mut self.index.deadlines, &mut self.work.dirty);
             self.emit_about(Some(chat), None, Fact::ChatErased);
         }
+
+        // A ticket in the state may have a later revision than the proposer has seen.
+        let current = known.iter().filter_map(|chat| chat.to_erased_ticket());
+        let tickets: BTreeSet<_> = current.chain(tickets.iter().cloned()).collect();
+        self.work.erased_tickets = tickets.into_iter().collect();
+
         self.meta.untracked_change = self.meta.index;
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats

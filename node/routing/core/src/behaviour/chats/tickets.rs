@@ -40,7 +40,7 @@ use crate::model::conflict::Conflict;
 use crate::model::conversation::EntryKind;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::event::WaitCause;
-use crate::model::ticket::{Ticket, TicketStatus};
+use crate::model::ticket::{ErasedTicket, Ticket, TicketStatus, check_newer, hash_reference};
 use crate::model::timeline::EventKind;
 use crate::model::turn::Turn;
 use crate::model::validate::{invalid, unknown_object};
@@ -52,7 +52,7 @@ impl State {
     /// Creates, changes, closes or reopens a ticket, unless it has that revision or a later one.
     ///
     /// A reopened ticket is a new chat. The state holds only recent chats, so the proposer compares
-    /// the revision of an older one, and `view_index` shows that it is still the newest.
+    /// the revision of an older or erased one, and `view_index` shows that it is still the newest.
     pub(in crate::behaviour) fn put_ticket(&mut self, new: &NewChat) -> Result<Answer, Reject> {
         let stated = new.visit.ticket.as_deref().cloned().unwrap_or_default();
         let reference = new.visit.reference.or_empty();
@@ -64,7 +64,8 @@ impl State {
         {
             return Ok(self.build_ticket_answer(&known.id, vec![stale]));
         }
-        if !known.as_ref().is_some_and(|known| known.is_ticket()) {
+        let is_open = |chat: &Chat| chat.is_ticket() && !chat.has_ended();
+        if !known.as_deref().is_some_and(is_open) {
             self.check_contact_view(None, new.visit.view_index)?;
         }
 
@@ -517,15 +518,14 @@ impl Chat {
     /// # Errors
     /// The reason that the statement is ignored.
     pub fn check_revision(&self, stated: u64) -> Result<(), UnmetPreference> {
-        let stored = self.find_revision();
-        if stated > stored {
-            return Ok(());
-        }
+        check_newer(stated, self.find_revision())
+    }
 
-        Err(UnmetPreference {
-            field: "revision".to_owned(),
-            value: stated.to_string(),
-            reason: format!("the ticket has revision {stored} already"),
+    /// Returns the part of a ticket that its erasure keeps, and `None` for any other chat.
+    pub fn to_erased_ticket(&self) -> Option<ErasedTicket> {
+        Some(ErasedTicket {
+            revision: self.visit.ticket.as_ref()?.revision,
+            reference_hash: hash_reference(self.visit.reference.as_ref()?),
         })
     }
 
