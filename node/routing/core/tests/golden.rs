@@ -7,6 +7,7 @@
 //! `REWRITE=1 cargo test --test golden`
 
 mod figures;
+mod full_queue;
 #[allow(dead_code)] // each test uses its part
 mod support;
 

@@ -161,7 +161,7 @@ impl State {
         if self.chats.contains_key(id) {
             return Err(Reject::Conflict(Conflict::ChatExists { chat: id.clone() }));
         }
-        self.check_room_for_ticket(&new.queue)?;
+        self.check_room_for_ticket(&new.queue, stated)?;
 
         let mut chat = admission.chat;
         let mut last_owner = new.last_agent.clone();
@@ -182,11 +182,14 @@ impl State {
         Ok(self.build_ticket_answer(id, admission.ignored))
     }
 
-    /// Rejects a ticket beyond the bound of the backlog. Neither capacities nor timeouts limit the
-    /// number of tickets, and a helpdesk cannot tell its customer that the line is full.
-    fn check_room_for_ticket(&self, queue: &QueueId) -> Result<(), Reject> {
+    /// Rejects a ticket that would enter a queue beyond the bound of the backlog. Neither
+    /// capacities nor timeouts limit the number of tickets, and a helpdesk cannot tell its customer
+    /// that the line is full. A closed ticket takes no room.
+    fn check_room_for_ticket(&self, queue: &QueueId, stated: &Ticket) -> Result<(), Reject> {
         let counts = self.queue_counts(queue);
-        if counts.waiting + counts.deferred + counts.active + counts.pending < BACKLOG_MAX {
+        let unowned = counts.waiting + counts.offered + counts.deferred;
+        let open = unowned + counts.active + counts.pending;
+        if open < BACKLOG_MAX || stated.status == TicketStatus::Closed {
             return Ok(());
         }
 
@@ -212,6 +215,9 @@ impl State {
             return Ok(self.chat_answer(id));
         }
         let Admission { chat, ignored, .. } = self.admit_ticket(new, stated)?;
+        if new.queue != old.queue {
+            self.check_room_for_ticket(&new.queue, stated)?;
+        }
 
         self.learn_languages(new);
         // An offer was made for the former needs, which may have lacked a skill, for example.
