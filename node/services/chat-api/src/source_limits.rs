@@ -5,7 +5,7 @@
 //! The clients behind an unnamed proxy are separate sources, so one block does not reject them all.
 //! A caller can invent such clients, so they also share a limit.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use meridian_admission::access::Scope;
@@ -32,6 +32,8 @@ use tonic::{Request, Status};
 const MINUTES_PER_DAY: u32 = 10;
 /// The time in which a source regains all its daily chats.
 const DAY: Duration = Duration::from_hours(24);
+/// The bits of an IPv6 address that name its /48, the block that one site usually gets.
+const NETWORK_MASK: u128 = u128::MAX << 80;
 /// Headers that reveal a proxy.
 const PROXY_HEADERS: [&str; 2] = ["x-forwarded-for", "forwarded"];
 /// All clients behind an unnamed proxy together get this many times the limits of one source.
@@ -69,14 +71,9 @@ impl SourceLimits {
         request: &Request<T>,
         state: &State,
     ) -> Result<u64, WriteError> {
-        let call = request.extensions().get::<CallSource>();
-        let Some(address) = call.and_then(|call| call.address) else {
+        let Some(address) = find_anonymous_address(request) else {
             return Ok(0);
         };
-
-        if principal_of(request).scope != Scope::Anonymous {
-            return Ok(0);
-        }
 
         let digest = derive_secret("msource.", &address.to_string(), state);
         let digest = digest.ok_or(WriteError::Starting)?;
@@ -146,6 +143,22 @@ impl SourceLimits {
         let _ = self.started.take_token(source);
         let _ = self.proxied.take_token(strip_claim(source));
     }
+}
+
+fn find_anonymous_address<T>(request: &Request<T>) -> Option<IpAddr> {
+    let address = request.extensions().get::<CallSource>()?.address;
+    address.filter(|_| principal_of(request).scope == Scope::Anonymous)
+}
+
+/// Returns the digest of an anonymous visitor's IPv6 /48, and `None` for any other caller.
+pub(super) fn identify_network<T>(request: &Request<T>, state: &State) -> Option<SourceDigest> {
+    let IpAddr::V6(address) = find_anonymous_address(request)? else {
+        return None;
+    };
+
+    let network = Ipv6Addr::from_bits(address.to_bits() & NETWORK_MASK);
+    let digest = derive_secret("mnetwork.", &network.to_string(), state)?;
+    SourceDigest::new(build_source(&digest, false))
 }
 
 /// Converts the failure of a start. Names the flag if the source has too many waiting chats.

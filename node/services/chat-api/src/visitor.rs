@@ -49,7 +49,7 @@ use tonic::{Request, Response, Status};
 use crate::chat_stream;
 use crate::new_chat::build_new_chat;
 use crate::reference::ReferencedStart;
-use crate::source_limits::{SourceLimits, start_error_to_status};
+use crate::source_limits::{SourceLimits, identify_network, start_error_to_status};
 use crate::thread::VisitorThread;
 use crate::thread::start::ChatStarter;
 use crate::topic_guess::{guess_start, list_allowed_queues};
@@ -198,6 +198,7 @@ struct StartCall<'a> {
     caller: &'a EmailCaller,
     visit: Option<&'a WidgetVisit>,
     source: u64,
+    network: Option<SourceDigest>,
     guessed_topic: Option<String>,
     referenced: Option<&'a ReferencedStart<'a>>,
 }
@@ -259,6 +260,7 @@ impl VisitorHandler {
             caller,
             visit,
             source,
+            network,
             guessed_topic,
             referenced,
         } = call;
@@ -288,6 +290,7 @@ impl VisitorHandler {
         new.allowed_queues = allowed_queues;
         starter.complete_chat(&self.driver.state(), &mut new, visit);
         new.visit.source = SourceDigest::new(source);
+        new.visit.network = network;
         if let Some((text, _)) = invitation {
             new.visit.invitation = non_empty(text);
         }
@@ -518,6 +521,7 @@ impl VisitorService for VisitorHandler {
         let source = self
             .source_limits
             .identify_source(&request, &self.driver.state())?;
+        let network = identify_network(&request, &self.driver.state());
         let request = authorize_start(&principal, request.into_inner())?;
         check_external_start(&principal, &self.driver, &request)?;
         let referenced = ReferencedStart::parse(&principal, &request)?;
@@ -540,6 +544,7 @@ impl VisitorService for VisitorHandler {
             caller: &caller,
             visit,
             source,
+            network,
             guessed_topic,
             referenced: referenced.as_ref(),
         };

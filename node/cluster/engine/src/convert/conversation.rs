@@ -293,6 +293,7 @@ convert_record! {
         signed_out,
         proof,
         source,
+        network,
         crowded,
         external,
         reference,

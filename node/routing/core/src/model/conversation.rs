@@ -579,6 +579,8 @@ pub struct VisitContext {
     pub proof: VisitorProof,
     /// A keyed digest of the network address that started the chat; `None` = unknown, or a gateway.
     pub source: Option<SourceDigest>,
+    /// A keyed digest of the IPv6 /48 around `source`; `None` = unknown, or IPv4.
+    pub network: Option<SourceDigest>,
     /// True if the source had several other chats at the start. The core sets it.
     pub crowded: bool,
     /// The contact's newest chat at the start, if any. Only the chat's first event keeps it.

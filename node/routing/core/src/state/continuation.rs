@@ -31,6 +31,7 @@ pub fn continue_chat(id: ChatId, previous: &Chat, queue: QueueId) -> NewChat {
             previous_chat: Some(previous.id.clone()),
             restricted_queue: None,
             reference: None,
+            network: None,
             latest_page_url: String::new(),
             ..VisitContext::clone(&previous.visit)
         }),

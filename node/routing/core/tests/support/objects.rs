@@ -549,6 +549,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
             .unwrap_or_default(),
         visit: Box::new(conversation::VisitContext {
             source: NonZeroU64::new(args.number("source", 0)),
+            network: NonZeroU64::new(args.number("network", 0)),
             view_index: NonZeroU64::new(args.number("view", 0)),
             zone_distances: args
                 .list("zones")

@@ -225,7 +225,7 @@ impl State {
         if !self.queue_open(queue) && !needs_target {
             return Some(Obstacle::Closed);
         }
-        if self.check_full(queue).is_err() {
+        if self.check_room_for(chat, queue).is_err() {
             return Some(Obstacle::Full);
         }
 

@@ -233,7 +233,7 @@ impl State {
             let room = if new.by_email || received.is_some() {
                 self.check_backlog_full(queue)
             } else {
-                self.check_full(queue)
+                self.check_room_for(&chat, queue)
             };
             if room.is_err() {
                 let counts = &mut self.meta.rejected_arrivals;

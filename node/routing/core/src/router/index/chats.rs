@@ -224,6 +224,9 @@ impl State {
         }
         self.index.addresses.extend(chat.address_row());
         self.index.references.extend(chat.reference_row());
+        if let Some(network) = chat.visit.network {
+            self.index.networks.insert((network, id.clone()));
+        }
 
         if let Some(source) = chat.visit.source {
             if self.sole_source().is_some_and(|sole| sole != source) {
@@ -245,6 +248,9 @@ impl State {
             }
             if let Some(row) = chat.address_row() {
                 self.index.addresses.remove(&row);
+            }
+            if let Some(network) = chat.visit.network {
+                self.index.networks.remove(&(network, id.clone()));
             }
 
             if let Some(source) = chat.visit.source

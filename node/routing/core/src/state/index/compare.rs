@@ -90,6 +90,7 @@ impl Index {
         differ("addresses", self.addresses == other.addresses)?;
         differ("references", self.references == other.references)?;
         differ("sources", self.sources == other.sources)?;
+        differ("networks", self.networks == other.networks)?;
         differ("avoiding chats", self.avoiding == other.avoiding)?;
         differ("translations", self.untranslated == other.untranslated)?;
         differ("agents at work", self.at_work == other.at_work)?;

@@ -171,6 +171,8 @@ pub(crate) struct Index {
     pub references: BTreeSet<(String, ChatId)>,
     /// Chats by the digest of their network address.
     pub sources: BTreeSet<(SourceDigest, ChatId)>,
+    /// Chats by the digest of their IPv6 /48.
+    pub networks: BTreeSet<(SourceDigest, ChatId)>,
     /// Number of chat groups held for each agent.
     pub held_group_counts: BTreeMap<AgentId, usize>,
     /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger

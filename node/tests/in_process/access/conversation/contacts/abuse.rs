@@ -174,3 +174,24 @@ async fn a_forged_header_escapes_neither_the_waiting_limit_nor_a_block() {
     assert!(is_blocked(sixth).await);
     site.fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_ipv6_site_gets_half_of_a_line() {
+    let site = Website::start(&[BEHIND_PROXY]).await;
+    super::super::now::put_queue(&site.fixture, json!({"id": "q", "maxSize": 6})).await;
+
+    for (address, is_admitted) in [
+        ("2001:db8:1:1::1", true),
+        ("2001:db8:1:2::1", true),
+        ("2001:db8:1:ff00::1", true),
+        ("2001:db8:1:ffff::1", false),
+        ("2001:db8:0:1::1", true),
+        ("192.0.2.1", true),
+    ] {
+        let mut browser = site.open_browser().with_header("x-forwarded-for", address);
+        let started = browser.call(SHOP, START, start_request(json!({}))).await;
+        let text = started.to_string();
+        assert_eq!(started["chat"].is_object(), is_admitted, "{address}");
+        assert_eq!(text.contains("LIMIT_EXCEEDED"), !is_admitted, "{text}");
+    }
+}
