@@ -93,6 +93,6 @@ class Client(NodeRotation):
                 1 s to a day. The default is 15 minutes.
         """
         request = api.SubscribeTeamRequest(
-            team_id=team_id, instance_id=new_id(), grace_period=grace_period
+            team_id=team_id, instance_id=new_id(), grace_period=grace_period, accepts_partial=True
         )
         return TeamSession(self, request)

@@ -123,13 +123,33 @@ class TeamSession:
     async def _read_update(self) -> None:
         """Applies one update, which may span several messages."""
         members = dict(self.members)
+        chats: dict[str, dict[str, api.Chat]] = {}
         while True:
             update = await anext(self._updates)
             if update.first:
                 members = {agent_id: _describe_removal(agent_id) for agent_id in self.members}
-            members |= {work.state.agent_id: work for work in update.members}
+                chats.clear()
+            for work in update.members:
+                agent_id = work.state.agent_id
+                if not work.partial:
+                    chats[agent_id] = {}
+                elif agent_id not in chats:
+                    chats[agent_id] = {chat.chat_id: chat for chat in members[agent_id].chats}
+                chats[agent_id] |= {chat.chat_id: chat for chat in work.chats}
+                for chat_id in work.removed_chat_ids:
+                    del chats[agent_id][chat_id]
+                members[agent_id] = work
             if not update.has_more:
                 break
+
+        for agent_id, held in chats.items():
+            work = members[agent_id]
+            members[agent_id] = api.MemberWork(
+                state=work.state,
+                offers=work.offers,
+                chats=held.values(),
+                has_own_session=work.has_own_session,
+            )
 
         self._report_members(members.values())
         self.members = {key: work for key, work in members.items() if not work.state.removed}

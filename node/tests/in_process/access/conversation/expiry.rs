@@ -52,7 +52,7 @@ async fn the_streams_of_a_key_and_of_its_sessions_end_when_it_expires() {
     let request = SubscribeTeamRequest {
         team_id: "red".into(),
         instance_id: "one".into(),
-        grace_period: None,
+        ..Default::default()
     };
     let mut teams = TeamServiceClient::new(fixture.channel.clone());
     let team = teams.subscribe_team(with_token(request, Some("red"))).await;

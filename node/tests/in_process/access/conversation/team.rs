@@ -22,7 +22,7 @@ impl BackendRun {
         let request = SubscribeTeamRequest {
             team_id: "red".into(),
             instance_id: instance.into(),
-            grace_period: None,
+            ..Default::default()
         };
         let mut client = TeamServiceClient::new(fixture.channel.clone());
         let response = client.subscribe_team(with_token(request, Some(key))).await;

@@ -1,5 +1,8 @@
 //! Tests the call by which a helpdesk states its tickets.
 
+use meridian_proto::livechat::v1::team_service_client::TeamServiceClient;
+use meridian_proto::livechat::v1::ticket_service_client::TicketServiceClient;
+
 use super::now::{NowReader, put_queue};
 use super::scope::create_key;
 use super::team::{ACT, BackendRun, build_sign_on, start_with_teams};
@@ -184,4 +187,84 @@ async fn now_shows_a_due_ticket_until_its_owner_is_at_work() {
     let backend = BackendRun::subscribe(&fixture, "one").await;
     backend.caller.call_ok(ACT, build_sign_on("anna")).await;
     now.wait_needs(&[]).await;
+}
+
+/// A backend's copy of the priorities of anna's tickets, by chat id.
+struct TicketCopy {
+    updates: Streaming<TeamUpdate>,
+    priorities: BTreeMap<String, u32>,
+}
+
+impl TicketCopy {
+    async fn subscribe(fixture: &AuthFixture, accepts_partial: bool) -> Self {
+        let request = SubscribeTeamRequest {
+            team_id: "red".into(),
+            instance_id: "one".into(),
+            accepts_partial,
+            ..Default::default()
+        };
+        let mut client = TeamServiceClient::new(fixture.channel.clone());
+        let response = client
+            .subscribe_team(with_token(request, Some("red")))
+            .await;
+
+        Self {
+            updates: response.expect("a stream").into_inner(),
+            priorities: BTreeMap::new(),
+        }
+    }
+
+    /// Merges updates until the copy has this many tickets, of which `urgent` have a priority.
+    /// Returns the largest number of chats in one message.
+    async fn wait_tickets(&mut self, count: usize, urgent: usize) -> usize {
+        let priorities = &mut self.priorities;
+        let mut largest: usize = 0;
+        read_until(&mut self.updates, |update| {
+            largest = largest.max(update.members.iter().map(|work| work.chats.len()).sum());
+            for work in update.members {
+                priorities.retain(|id, _| work.partial && !work.removed_chat_ids.contains(id));
+                priorities.extend(work.chats.into_iter().map(|c| (c.chat_id, c.priority)));
+            }
+            let found = priorities.values().filter(|priority| **priority > 0);
+            (!update.has_more && (priorities.len(), found.count()) == (count, urgent)).then_some(())
+        })
+        .await;
+        largest
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backend_gets_only_the_tickets_that_have_changed() {
+    const TICKETS: usize = 200;
+    let fixture = start_with_teams().await;
+    let put = async |number: usize, revision: u64, priority: u32, status: TicketStatus| {
+        let request = PutTicketRequest {
+            request_id: fixture.node.driver().new_id(),
+            reference: number.to_string(),
+            revision,
+            status: status.into(),
+            queue_id: "q".into(),
+            owner_id: "anna".into(),
+            priority,
+            ..Default::default()
+        };
+        let mut client = TicketServiceClient::new(fixture.channel.clone());
+        let put = client.put_ticket(with_token(request, Some("visitor")));
+        put.await.expect("a ticket");
+    };
+    for number in 0..TICKETS {
+        put(number, 1, 0, TicketStatus::Open).await;
+    }
+
+    let mut merging = TicketCopy::subscribe(&fixture, true).await;
+    assert!(merging.wait_tickets(TICKETS, 0).await < TICKETS);
+    put(0, 2, 5, TicketStatus::Open).await;
+    assert_eq!(merging.wait_tickets(TICKETS, 1).await, 1);
+    put(1, 2, 0, TicketStatus::Closed).await;
+    assert_eq!(merging.wait_tickets(TICKETS - 1, 1).await, 0);
+
+    let mut replacing = TicketCopy::subscribe(&fixture, false).await;
+    assert_eq!(replacing.wait_tickets(TICKETS - 1, 1).await, TICKETS - 1);
+    put(2, 2, 5, TicketStatus::Open).await;
+    assert_eq!(replacing.wait_tickets(TICKETS - 1, 2).await, TICKETS - 1);
 }

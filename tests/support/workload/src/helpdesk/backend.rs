@@ -127,6 +127,7 @@ impl Helpdesk {
             team_id: TEAM.to_owned(),
             instance_id: INSTANCE.to_owned(),
             grace_period: to_duration(GRACE_MS),
+            accepts_partial: true,
         };
         let mut stream = await_response(client.subscribe_team(request)).await?;
 

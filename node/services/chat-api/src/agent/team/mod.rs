@@ -81,6 +81,7 @@ impl TeamService for TeamHandler {
             team: request.team_id,
             instance: request.instance_id,
             epoch,
+            accepts_partial: request.accepts_partial,
             out,
         };
         spawn_task(stream.run());
@@ -206,6 +207,7 @@ struct TeamStream {
     team: String,
     instance: String,
     epoch: Epoch,
+    accepts_partial: bool,
     out: mpsc::Sender<Box<Result<TeamUpdate, Status>>>,
 }
 
@@ -216,7 +218,7 @@ impl TeamStream {
         tracing::info!(team, instance = ?self.instance, "a team's backend connected");
         self.warn_if_no_queue();
 
-        let mut sent = SentTeam::default();
+        let mut sent = SentTeam::new(self.accepts_partial);
         let end = tokio::select! {
             biased;
             () = self.out.closed() => stream_ended("the connection closed"),

@@ -10,15 +10,18 @@ use meridian_core::model::{Phase, Presence};
 use meridian_core::state::{self, State};
 use meridian_engine::convert::view;
 use meridian_engine::sessions::{SessionGuard, Sessions};
-use meridian_proto::livechat::v1::{AgentState, MemberWork, Offer, TeamUpdate};
+use meridian_proto::livechat::v1::{AgentState, Chat, MemberWork, Offer, TeamUpdate};
 use meridian_proto::time::to_timestamp;
 use meridian_time::Millis;
 use prost::Message as _;
 
 use crate::agent::sent_state::{is_current, read_basis};
 
-/// An update continues in another message beyond this size. gRPC clients accept 4 MiB by default.
-const UPDATE_BYTES: usize = 1 << 20;
+/// An update continues in another message beyond this size. Readers of event streams buffer a whole
+/// message, and many allow much less than gRPC's 4 MiB.
+const UPDATE_BYTES: usize = 16 << 10;
+/// Maximum changed or removed chats in one entry, for a backend that merges entries.
+const ENTRY_CHATS_MAX: usize = 16;
 
 /// The members last sent to a backend, and the registrations of their sessions.
 #[derive(Default)]
@@ -28,9 +31,18 @@ pub(super) struct SentTeam {
     /// The basis of the last update's views; `None` = nothing was sent yet.
     basis: Option<(u64, Millis)>,
     registered: BTreeMap<(AgentId, Epoch), SessionGuard>,
+    /// True if the backend merges entries that have only a part of a member's chats.
+    accepts_partial: bool,
 }
 
 impl SentTeam {
+    pub(super) fn new(accepts_partial: bool) -> Self {
+        Self {
+            accepts_partial,
+            ..Self::default()
+        }
+    }
+
     /// Tells the node that the members' sessions have a stream, or it would mark them as lost.
     pub(super) fn register_sessions(&mut self, sessions: &Arc<Sessions>, team: &TeamSession) {
         self.registered
@@ -60,8 +72,10 @@ impl SentTeam {
                 }
                 sent => {
                     let work = describe_work(state, session, scope.as_ref(), agent);
-                    if sent.as_ref() != Some(&work) {
-                        changed.push(work.clone());
+                    match sent.as_ref() {
+                        Some(sent) if *sent == work => {}
+                        sent if self.accepts_partial => changed.extend(list_changes(sent, &work)),
+                        _ => changed.push(work.clone()),
                     }
                     work
                 }
@@ -132,6 +146,30 @@ fn describe_work(
     work
 }
 
+/// Returns the entries that turn the member whom a backend knows, if any, into `work`.
+fn list_changes(sent: Option<&MemberWork>, work: &MemberWork) -> Vec<MemberWork> {
+    let known = sent.into_iter().flat_map(|sent| &sent.chats);
+    let mut known: BTreeMap<&str, &Chat> = known.map(|c| (c.chat_id.as_str(), c)).collect();
+    let changed: Vec<Chat> = (work.chats.iter())
+        .filter(|chat| known.remove(chat.chat_id.as_str()) != Some(*chat))
+        .cloned()
+        .collect();
+    let removed: Vec<String> = known.into_keys().map(str::to_owned).collect();
+
+    let count = changed.len().max(removed.len()).div_ceil(ENTRY_CHATS_MAX);
+    let mut changed = changed.into_iter();
+    let mut removed = removed.into_iter();
+    let entries = (0..count.max(1)).map(|position| MemberWork {
+        state: work.state.clone(),
+        offers: work.offers.clone(),
+        has_own_session: work.has_own_session,
+        partial: sent.is_some() || position > 0,
+        chats: changed.by_ref().take(ENTRY_CHATS_MAX).collect(),
+        removed_chat_ids: removed.by_ref().take(ENTRY_CHATS_MAX).collect(),
+    });
+    entries.collect()
+}
+
 fn describe_removal(id: &AgentId) -> MemberWork {
     MemberWork {
         state: Some(AgentState {
@@ -165,8 +203,6 @@ fn split_update(members: Vec<MemberWork>) -> Vec<TeamUpdate> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_proto::livechat::v1::Chat;
-
     use super::*;
 
     #[test]
