@@ -76,7 +76,7 @@ pub fn audit_actor(principal: &Principal, given: String) -> Result<Actor, Status
     Ok(Actor::new(principal.role.as_str(), &name))
 }
 
-/// Returns a request's source, the limits of its credential, and the W3C trace context for its write.
+/// Returns a request's source, its caller's limits, and the W3C trace context for its write.
 ///
 /// Uses the current span if it is recorded, otherwise the caller's context, which may be empty.
 pub fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
