@@ -11,8 +11,10 @@ use meridian_core::model::ignored::IgnoredEmail;
 use meridian_core::model::nodes::JoinToken;
 use meridian_core::model::redaction::Redaction;
 use meridian_core::model::roster::{RosterEntry, RosterKind};
+use meridian_core::model::ticket::ErasedTicket;
 use meridian_core::model::*;
 use meridian_core::state::{Chat, State};
+use meridian_engine::convert::archive::erased_ticket_key;
 use meridian_engine::convert::history::encode_chat;
 use meridian_engine::test_util::{put_queue, start_chat};
 use meridian_identity::credentials::visitor_tokens::derive_public_key;
@@ -27,6 +29,11 @@ const FAR: UtcTime = UtcTime::from_millis(4_000_000_000_000);
 const VISITOR: Participant = Participant {
     person: Person::Visitor,
     epoch: 0,
+};
+
+const TICKET: ErasedTicket = ErasedTicket {
+    reference_hash: [7; 32],
+    revision: 3,
 };
 
 type BuildCommand = Box<dyn Fn(&State) -> Command>;
@@ -227,7 +234,18 @@ pub fn list_setup() -> Vec<Command> {
             ConfigChange::PutRegion(Region {
                 id: "eu".into(),
                 time_zone: "UTC".into(),
+                schedule: "never".into(),
                 ..Region::default()
+            }),
+            ConfigChange::PutSchedule(Schedule {
+                id: "never".into(),
+                spans: Vec::new(),
+                horizon: FAR,
+                zone_data: "2026f".into(),
+                source: Vec::new(),
+                offer_cutoff_ms: Millis::ZERO,
+                handover_ms: None,
+                requeue_on_timeout: false,
             }),
             put_supervisors("vip", "ana"),
             put_supervisors("gone", "ana"),
@@ -571,12 +589,16 @@ fn list_visitor_cases() -> Vec<Case> {
             |r| r.state.ignored_emails().is_empty(),
         ),
         case(
-            "an erased chat",
+            "an erased chat, and the revision of an erased ticket",
             vec![Command::EraseChats {
                 chats: vec!["erased".into()],
                 visitors: Vec::new(),
+                tickets: vec![TICKET],
             }],
-            |r| !r.has_text("erased@example.com"),
+            |r| {
+                !r.has_text("erased@example.com")
+                    && r.history.contains_key(&erased_ticket_key(&TICKET))
+            },
         ),
     ]
 }

@@ -23,7 +23,7 @@ use meridian_proto::log::v1 as log;
 use meridian_time::UtcTime;
 use prost::Message as _;
 
-use super::archive::{digest_address, digest_visitor};
+use super::archive::{digest_address, digest_visitor, erased_ticket_key};
 use super::command::{read_change, write_change};
 use super::model::decode_stored;
 use super::{CodecError, entity, history};
@@ -93,6 +93,9 @@ pub fn encode_row(
             let keys = outcome.dirty.iter();
             let people = keys.filter_map(|key| read_person(state, key));
             entry.people = people.map(|person| entity::encode(&person)).collect();
+
+            let tickets = outcome.erased_tickets.iter();
+            entry.erased_tickets = tickets.map(erased_ticket_key).collect();
         }
         Ending::ChatAccess => entry.chats = describe_changed_chats(outcome, state),
         Ending::Message { row, clears_topic } => {

@@ -117,6 +117,11 @@ impl Replay<'_> {
             self.replay_chat(&recorded, &mut rows, &mut counts)?;
         }
 
+        // The store's list of erased chats removes the tickets, but does not know their revisions.
+        for key in entries.iter().flat_map(|entry| &entry.erased_tickets) {
+            self.result.history.insert(key.clone(), Vec::new());
+        }
+
         let ids = entries.iter().flat_map(|entry| &entry.erased_emails);
         let emails = ids.filter(|id| self.erase_ignored_email(id)).count();
 
