@@ -220,7 +220,7 @@ impl BackupSource {
         let runtime = Handle::current();
         let listing =
             tokio::task::spawn_blocking(move || runtime.block_on(store.list_backup_parts(&erased)));
-        Ok(listing.await??)
+        listing.await?
     }
 
     /// Opens a part. Returns `None` if it was deleted.
