@@ -110,6 +110,7 @@ fn put_workspace(origin: &str, hooks: &[(&str, &str)]) -> ConfigChange {
         ..Hook::default()
     });
     ConfigChange::PutWorkspace(Workspace {
+        name: "Acme".into(),
         widgets: vec![Widget {
             id: "shop".into(),
             title: "Shop".into(),
@@ -411,7 +412,10 @@ fn list_staff_cases() -> Vec<Case> {
         ),
         case(
             "the supervisor of a queue that was added again",
-            vec![configure(put_supervisors("back", "maria"))],
+            vec![
+                configure(put_supervisors("back", "ana")),
+                configure(put_supervisors("back", "maria")),
+            ],
             |r| list_supervisors(r, "back") == ["maria"],
         ),
         case(

@@ -15,13 +15,15 @@ const EVE: &str = "eve@example.com";
 async fn slow_a_restore_keeps_removed_files_people_and_members_away() {
     let dir = tempfile::tempdir().unwrap();
     let [backups, key, old] = ["backups", "key", "old"].map(|name| dir.path().join(name));
-    let flags = [
+    std::fs::create_dir(&old).unwrap();
+    let mut flags = smtp::SmtpServer::new(&old).node_flags("smtp");
+    flags.extend([
+        "--email-reply-to=reply@example.com".to_owned(),
         format!("--backup-to={}", backups.display()),
         format!("--backup-recipient={}", create_key_file(&key).unwrap()),
         "--archive-interval-ms=2000".to_owned(),
         "--backup-interval-seconds=2".to_owned(),
-    ];
-    std::fs::create_dir(&old).unwrap();
+    ]);
     let mut f = FilesFixture::start(&old, &flags, 0).await;
     let store = BackupStore::new(&backups).unwrap();
 
@@ -110,7 +112,7 @@ async fn slow_a_restore_keeps_removed_files_people_and_members_away() {
     })
     .await;
 
-    let member = json!({"member": {"nodeId": 3, "regionId": "r3", "peerAddress": "127.0.0.1:1"}});
+    let member = json!({"member": {"nodeId": 3, "regionId": "r3", "peerAddress": "127.0.0.1:2"}});
     let joined = f.try_call("AdminService/AddLearner", member).await;
     assert!(joined.body.contains("was removed"), "{joined:?}");
 }

@@ -1,6 +1,7 @@
 //! Tests a queue that has all the tickets that it may hold, which are too many for a script.
 
 use meridian_core::limits::BACKLOG_MAX;
+use meridian_core::state::{Chat, Entity, State};
 
 use crate::support::Play;
 
@@ -21,10 +22,19 @@ fn a_full_queue_takes_no_further_open_ticket_by_any_way() {
         play.line(line);
     }
     assert_eq!(play.state.queue_counts(&"q".into()).offered, 1);
-    for number in 1..BACKLOG_MAX {
-        play.line(&format!("put t{number} q rev=1 langs=en pending"));
-        play.unread_events.clear();
-    }
+    play.line("put t1 q rev=1 langs=en pending");
+    // The checks of a script's line read every chat, so the others are copies of this ticket.
+    let state = &play.state;
+    let copies = (2..BACKLOG_MAX).map(|number| {
+        let mut copy = Chat::clone(&state.chats()[&"t1".into()]);
+        copy.id = format!("t{number}").into();
+        let reference = copy.visit.reference.as_mut().unwrap();
+        *reference = reference.replace("t1", copy.id.as_str());
+        Entity::Chat(copy.into())
+    });
+    let keys = state.keys();
+    let entities = keys.iter().filter_map(|key| state.entity(key));
+    play.state = State::restore(entities.chain(copies));
 
     let mut wrong = Vec::new();
     for (line, has_room) in [

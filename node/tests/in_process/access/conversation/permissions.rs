@@ -132,7 +132,11 @@ async fn used_request_id_gives_a_supervisor_no_foreign_chat() {
             assert!(chat["topic"].is_null() && chat["note"].is_null(), "{chat}");
         }
         let foreign = json!({"chatId": customer.chat_id(), "to": {"queueId": "q"}});
-        assert_eq!(sue.call_rejected(MOVE, foreign).await, DENIED);
+        assert_eq!(sue.call_rejected(MOVE, foreign.clone()).await, "CONFLICT");
+
+        let mut fresh = foreign;
+        fresh["requestId"] = format!("{id}-fresh").into();
+        assert_eq!(sue.call_rejected(MOVE, fresh).await, DENIED);
     }
     fixture.node.stop().await;
 }

@@ -109,7 +109,7 @@ async fn move_chat(fixture: &AuthFixture, key: &str, chat: &str, queue: &str) ->
 #[tokio::test(flavor = "multi_thread")]
 async fn a_supervisor_moves_no_chat_out_of_a_queue_that_it_has_just_entered() {
     let fixture = AuthFixture::with_bank(&[]).await;
-    put_queue(&fixture, json!({"id": "other"})).await;
+    put_queue(&fixture, json!({"id": "other", "supervisors": ["sue"]})).await;
     fixture.put_key("sue", AccessRole::Supervisor, "sue").await;
 
     for _ in 0..10 {
@@ -120,7 +120,10 @@ async fn a_supervisor_moves_no_chat_out_of_a_queue_that_it_has_just_entered() {
         );
 
         assert_eq!(hidden, Code::Ok);
-        assert!(matches!(fetched, Code::Ok | Code::PermissionDenied));
+        assert!(
+            matches!(fetched, Code::Ok | Code::PermissionDenied),
+            "{fetched:?}"
+        );
         let state = fixture.node.driver().state();
         assert_eq!(state.chats()[&chat.into()].queue.as_str(), "bank");
     }
