@@ -473,7 +473,10 @@ async fn restore_cluster(
     let files = match (&source.attachments, download.files.len()) {
         (_, 0) => String::new(),
         (Some(location), _) => download.restore_attachments(location).await?,
-        (None, count) if source.skip_attachments => format!("\nAttachments: {count} skipped."),
+        (None, count) if source.skip_attachments => format!(
+            "\nAttachments: {count} skipped. If the new nodes' --attachments lacks them too, create \
+             the empty file new.store in it."
+        ),
         (None, count) => return Err(OfflineError::NoAttachmentStore(count)),
     };
 
