@@ -18,7 +18,7 @@ impl Replay<'_> {
     pub(super) fn replay_credentials(&mut self, list: &ApiKeyList) {
         for (id, key) in self.state.keyring().api_keys().clone() {
             if !list.fingerprints.contains(&fingerprint_key(&key)) {
-                self.lines.push(format!("API key '{id}' is deleted"));
+                self.report(format!("API key '{id}' is deleted"));
                 self.apply(Command::RemoveApiKey { id });
             }
         }
@@ -28,7 +28,7 @@ impl Replay<'_> {
             let known = self.state.keyring().revoked_certificates().get(name);
             if known.is_none_or(|known| known.before < before) {
                 let line = format!("the certificates of '{name}' are revoked");
-                self.lines.push(line);
+                self.report(line);
                 let name = name.to_owned();
                 self.apply(Command::RevokeCertificates { name, before });
             }
@@ -91,8 +91,7 @@ impl Replay<'_> {
                 Some(block) if block.until == known.until => drop(listed.remove(&chat)),
                 Some(_) => {}
                 None => {
-                    self.lines
-                        .push(format!("the block of chat '{chat}' is over"));
+                    self.report(format!("the block of chat '{chat}' is over"));
                     self.apply(Command::UnblockVisitor { chat });
                 }
             }
@@ -113,7 +112,7 @@ impl Replay<'_> {
             if self.apply(Command::BlockVisitor(Box::new(new))) {
                 let until = format_time(block.until.as_millis());
                 let line = format!("the visitor of chat '{chat}' is blocked until {until}");
-                self.lines.push(line);
+                self.report(line);
                 let key = EntityKey::Block(chat.clone());
                 exact.push((key, Some(Entity::Block(chat, block))));
             }

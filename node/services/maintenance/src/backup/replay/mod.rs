@@ -178,6 +178,8 @@ impl Replay<'_> {
             let mut trial = self.clone();
             trial.replay_staff(unwanted)?;
             skipped = trial.lines.split_off(self.lines.len());
+            // Each line begins with its time, so the changes after the mistake come last.
+            skipped.sort();
         }
 
         if let Some(list) = credentials {

@@ -77,7 +77,7 @@ impl Replay<'_> {
             self.apply(Command::SignOffAgent { agent });
         }
         if self.apply(Command::Configure(changes)) {
-            self.lines.push(format!("{} {line}", format_time(at)));
+            self.report(format!("{} {line}", format_time(at)));
         }
     }
 
