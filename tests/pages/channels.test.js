@@ -330,6 +330,7 @@ test.describe.serial("messengers", () => {
 
   test("retries a file while its store is away, and shows an overdue one as missing", async () => {
     await office.hire("store-away", []);
+    await connectChannel("telegram");
     const sender = 81;
     const buildDocument = (file_name, fields) => {
       const document = { ...telegram.addFile("BILL"), file_name };

@@ -16,8 +16,8 @@ use meridian_engine::driver::Driver;
 use meridian_engine::history::{HistoryError, HistoryReader};
 use meridian_raft::{StoreRecord, StoreRole};
 
-use crate::attachment_store::CHATS_FOLDER;
-
+/// The folder of an attachment store that holds the files.
+pub(crate) const CHATS_FOLDER: &str = "chats";
 /// Number of chats that one read of the history asks for.
 const PAGE_CHATS: usize = 1_000;
 

@@ -38,7 +38,7 @@ const TICKET: ErasedTicket = ErasedTicket {
 
 type BuildCommand = Box<dyn Fn(&State) -> Command>;
 
-pub struct Case {
+pub struct RestoreCase {
     pub name: &'static str,
     pub commands: Vec<BuildCommand>,
     pub holds: fn(&Restored) -> bool,
@@ -46,9 +46,9 @@ pub struct Case {
     pub is_always_ended: bool,
 }
 
-fn case(name: &'static str, commands: Vec<Command>, holds: fn(&Restored) -> bool) -> Case {
+fn case(name: &'static str, commands: Vec<Command>, holds: fn(&Restored) -> bool) -> RestoreCase {
     let commands = commands.into_iter();
-    Case {
+    RestoreCase {
         name,
         commands: commands
             .map(|command| Box::new(move |_: &State| command.clone()) as BuildCommand)
@@ -63,8 +63,8 @@ fn live_case(
     name: &'static str,
     build: fn(&State) -> Command,
     holds: fn(&Restored) -> bool,
-) -> Case {
-    Case {
+) -> RestoreCase {
+    RestoreCase {
         commands: vec![Box::new(build)],
         ..case(name, Vec::new(), holds)
     }
@@ -350,7 +350,7 @@ fn find_role(restored: &Restored, name: &str) -> Option<AccountRole> {
     restored.state.accounts().get(name)?.role
 }
 
-fn list_staff_cases() -> Vec<Case> {
+fn list_staff_cases() -> Vec<RestoreCase> {
     use ConfigChange::{RemoveAgent, RemoveQueue, RemoveRoster};
 
     vec![
@@ -456,7 +456,7 @@ fn list_staff_cases() -> Vec<Case> {
     ]
 }
 
-fn list_credential_cases() -> Vec<Case> {
+fn list_credential_cases() -> Vec<RestoreCase> {
     vec![
         case(
             "a deleted key",
@@ -487,7 +487,7 @@ fn list_credential_cases() -> Vec<Case> {
             let keys = r.state.keyring().restored_keys();
             keys.iter().eq(&derive_public_key(Secret([2; 32])))
         }),
-        Case {
+        RestoreCase {
             is_always_ended: true,
             ..case(
                 "a replaced and a deleted join token",
@@ -504,7 +504,7 @@ fn list_credential_cases() -> Vec<Case> {
     ]
 }
 
-fn list_visitor_cases() -> Vec<Case> {
+fn list_visitor_cases() -> Vec<RestoreCase> {
     vec![
         case("a block", vec![block("blocked")], |r| {
             r.state.blocks().contains_key(&"blocked".into()) && r.chat("blocked").is_closed()
@@ -607,7 +607,7 @@ fn list_visitor_cases() -> Vec<Case> {
     ]
 }
 
-pub fn list_cases() -> Vec<Case> {
+pub fn list_cases() -> Vec<RestoreCase> {
     let lists = [list_staff_cases, list_credential_cases, list_visitor_cases];
     lists.into_iter().flat_map(|list| list()).collect()
 }

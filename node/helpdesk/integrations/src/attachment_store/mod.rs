@@ -48,12 +48,11 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use self::file_type::{check_extension, clean_file_name, complete_photo_name, detect_media_type};
-use crate::store_claim::StoreClaim;
+use crate::store_claim::{CHATS_FOLDER, StoreClaim};
 
 pub use self::sweep::SharingProblem;
 pub use self::sweep::list_sent_ids;
 
-pub(crate) const CHATS_FOLDER: &str = "chats";
 /// Number of received uploads that are scanned and stored at once. Only these are in memory.
 const STORING_MAX: usize = 4;
 /// Longest pause of an upload, and the time by which it may fall behind the minimum rate.
