@@ -39,12 +39,21 @@ async fn slow_a_leader_whose_reads_hang_says_so_and_hands_over() {
     let leader = repeat_until(ask_leader, |output| read_leader(output).is_some()).await;
     let leader = read_leader(&leader).unwrap();
 
-    // A named pipe blocks its readers, as a hung disk does.
+    // A named pipe blocks its readers, as a hung disk does. The name never goes missing, or the
+    // node would take its directory for deleted.
     let db = data.path().join(format!("{leader}/db"));
     let files = ["CURRENT", "IDENTITY"].map(|name| db.join(name));
     for file in &files {
-        std::fs::rename(file, file.with_extension("kept")).unwrap();
-        assert!(Command::new("mkfifo").arg(file).status().unwrap().success());
+        let pipe = file.with_extension("pipe");
+        assert!(
+            Command::new("mkfifo")
+                .arg(&pipe)
+                .status()
+                .unwrap()
+                .success()
+        );
+        std::fs::hard_link(file, file.with_extension("kept")).unwrap();
+        std::fs::rename(pipe, file).unwrap();
     }
 
     let ask_status = async || cli("cluster status").await;

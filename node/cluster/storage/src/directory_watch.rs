@@ -24,7 +24,10 @@ impl DirectoryWatch {
     /// pass, and proves neither.
     pub(crate) fn find_lost(&self) -> Option<&Path> {
         let is_lost = match (self.file.metadata(), self.path.metadata()) {
-            (Ok(open), Ok(found)) => (open.dev(), open.ino()) != (found.dev(), found.ino()),
+            // Only a regular file can belong to another database.
+            (Ok(open), Ok(found)) => {
+                found.is_file() && (open.dev(), open.ino()) != (found.dev(), found.ino())
+            }
             (_, Err(why)) => matches!(why.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
             (Err(_), Ok(_)) => false,
         };
