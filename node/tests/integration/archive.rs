@@ -173,15 +173,15 @@ pub(crate) async fn list_audit_log(node: &Process) -> Vec<AuditRecord> {
     page.records
 }
 
-/// Adds a record to the audit log, and nothing that grows to the state.
+/// Adds a record to the audit log, and nothing that grows to the state or the journal.
 async fn write_audit_record(node: &Process) {
-    let request = RevokeSessionsRequest {
+    let request = PinLeaderRequest {
         request_id: uuid::Uuid::now_v7().to_string(),
-        name: "sara".into(),
+        unpin: true,
         ..Default::default()
     };
     call_node(node, request, async |c, r| {
-        AccessServiceClient::new(c).revoke_sessions(r).await
+        AdminServiceClient::new(c).pin_leader(r).await
     })
     .await;
 }

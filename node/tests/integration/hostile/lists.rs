@@ -160,10 +160,13 @@ async fn overfill_all_lists(largest: usize) {
         let bytes_max = request_bytes_max(service.full_name()) - ENVELOPE_BYTES;
         for method in service.methods() {
             for (index, list) in find_lists(&method.input()).iter().enumerate() {
-                let bytes = match list.len() {
-                    _ if index < largest => bytes_max,
-                    ..=2 => bytes_max.min(OVERFULL_BYTES),
-                    _ => NESTED_OVERFULL_BYTES,
+                let is_nested = list.iter().filter(|field| field.is_list()).count() > 1;
+                let bytes = if index < largest {
+                    bytes_max
+                } else if is_nested {
+                    NESTED_OVERFULL_BYTES
+                } else {
+                    bytes_max.min(OVERFULL_BYTES)
                 };
                 slowest = slowest.max(overfill_list(&node, &method, list, bytes).await);
                 count += 1;
