@@ -201,7 +201,8 @@ async fn an_upgrade_adopts_no_empty_store_while_the_archive_has_files() {
     let store = dir.path().join("store");
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/samples/0.4.0");
     write_tree(&dir.path().join("1"), read_tree(&sample.join("data")));
-    // That release left its marker in a bare mount point.
+    // Release 0.4.0 wrote a node's marker file even if the share was not mounted, so a directory
+    // with only that file must still count as empty.
     write_tree(&store, [("clusters/old/1".into(), Vec::new())].into());
 
     let node = spawn_server(dir.path(), &[&format!("--attachments={}", store.display())]);

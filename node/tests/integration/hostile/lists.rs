@@ -252,7 +252,8 @@ async fn no_list_hides_from_the_count_behind_other_input() {
     let error = send_request(&node, Protocol::Grpc, APPLY, &overrun).await;
     assert!(error.contains("failed to decode"), "{error}");
 
-    // A null and an escaped name come first, and the text is cut off after the list.
+    // The count must find the list although null fields precede it, its name has a Unicode escape,
+    // and the JSON is truncated after it.
     let agents = "{},".repeat(4 << 20);
     let json = format!(r#"{{"put":{{"workspace":null,"regions":null,"\u0061gents":[{agents}"#);
     let error = send_request(&node, Protocol::Json, APPLY, json.as_bytes()).await;
